@@ -7,7 +7,6 @@ use call::{CallId, CallRecord, Input, NodeId};
 use cluster::{Applied, Batch, Command, Delta, FrameSink, Outcome};
 use machine::museum::planted;
 
-use crate::calls::Recall;
 use crate::calls::actor::call::Msg;
 use crate::lock;
 use crate::messages::NodeMessage;
@@ -156,8 +155,11 @@ impl Applied for ApplyListener {
     fn unknown(&mut self, batch: &Batch) {
         let Some(parts) = self.parts() else { return };
         for command in &batch.commands {
-            if let Command::Call { call, .. } = command {
-                parts.calls.recall(*call, Recall::UnknownOutcome);
+            if let Command::Call {
+                call, home, epoch, ..
+            } = command
+            {
+                parts.calls.outcome_lost(*call, *home, *epoch);
             }
         }
     }

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use call::{CallId, CallRecord, Input, InviteKey, Outcome};
+use call::{CallId, CallRecord, Epoch, HomeId, Input, InviteKey, Outcome};
 use futures::channel::oneshot;
 use machine::museum::planted;
 use ractor::SpawnErr;
@@ -228,8 +228,28 @@ impl Dispatcher {
         }
     }
 
+    /// A command of a call was applied, but this node has seen only a snapshot of its result.
+    pub(crate) fn outcome_lost(&self, id: CallId, home: HomeId, epoch: Epoch) {
+        if !self.common.emergencies.committer(id).is_node() {
+            return self.recall(id, Recall::UnknownOutcome);
+        }
+        // The journal of an emergency call waits for each outcome, but only asks whether it was stale. Epochs only rise,
+        // so a command of the present one was not.
+        let present = self
+            .main
+            .site
+            .cluster
+            .read(|state| Some(state.home(home)?.epoch));
+        let outcome = if present == Some(epoch) {
+            Outcome::Done
+        } else {
+            Outcome::Stale
+        };
+        self.applied(id, outcome);
+    }
+
     /// Rebuilds a call from its record, or drops it if it has none.
-    pub(crate) fn recall(&self, id: CallId, why: Recall) {
+    fn recall(&self, id: CallId, why: Recall) {
         if let Some(calls) = self.of(id) {
             calls.run_on_thread(move |calls| calls.recall(id, why));
         }

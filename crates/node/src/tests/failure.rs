@@ -252,3 +252,37 @@ async fn a_call_whose_outcome_is_lost_is_restored_from_its_record() {
         .until("no call is left", || bench.node.calls() == 0)
         .await;
 }
+
+/// An emergency call has begun without a majority, and the outcome of its journal reaches the node only in a snapshot.
+#[tokio::test]
+async fn the_journal_of_an_emergency_call_outlasts_a_lost_outcome() {
+    let bench = Bench::start().await;
+    let parts = &bench.node.parts;
+    let mut listener = ApplyListener::default();
+    listener.attach(parts);
+    let home = parts.homes.all().pop().expect("its own home");
+    let (call, command) = (CallId(99), CallCommand::Change(Change::Acked(None)));
+    let mut propose_and_lose = |epoch| {
+        parts.emergencies.propose_stored();
+        listener.unknown(&Batch {
+            node: NodeId(1),
+            incarnation: Incarnation(1),
+            seq: 9,
+            shard: 0,
+            encoding: cluster::Encoding::Numbered,
+            commands: vec![Command::Call {
+                call,
+                home: home.id,
+                epoch,
+                command: command.clone(),
+            }],
+        });
+        parts.emergencies.committer(call).is_node()
+    };
+    assert!(parts.emergencies.begin(call, home.id));
+    parts.emergencies.store(call, &command);
+
+    // In an earlier epoch it may have been stale, so it is kept and proposed again.
+    assert!(propose_and_lose(Epoch(home.epoch.0 - 1)));
+    assert!(!propose_and_lose(home.epoch), "the journal is recorded");
+}
