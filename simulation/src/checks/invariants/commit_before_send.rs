@@ -393,7 +393,7 @@ impl Invariant for CommitBeforeSend {
             "call #{number}: node {node} promises {} {promise:?}: {known:?}",
             sent.to
         );
-        // A flow gives up a target when its time to ring is over. A dismissal shows that another call has done so.
+        // A flow gives up a target when its time to ring is over. Any call may have done so if it has a dismissal.
         let may_be_given_up = record
             .is_some_and(|call| call.ivr.is_some() || !call.dismissals.is_empty())
             || self
