@@ -80,6 +80,31 @@ fn an_invite_with_replaces_takes_the_place_of_a_leg() {
 }
 
 #[test]
+fn a_hold_that_crosses_an_invite_with_replaces_ends_with_its_leg() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let (customer, agent) = Peers::of(&ladder).incoming();
+    agent
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8 101\na=rtpmap:101 telephone-event/8000\na=sendonly")
+        .send();
+    customer.receives("INVITE").with("a=sendonly");
+    let telephone = ladder.udp("192.0.2.2").named(OWN);
+    let colleague = telephone
+        .invite(CUSTOMER)
+        .with(&format!("Replaces: {}", agent.replaces()))
+        .send()
+        .receives(200)
+        .sends("ACK");
+    agent.receives(487);
+    customer.responds(200);
+
+    let [of_customer, _, of_colleague] = settle(&ladder, [customer, agent, colleague], 3);
+    assert_eq!(names(&of_customer), ["ACK", "INVITE", "ACK"]);
+    assert!(of_colleague.is_empty(), "{:?}", names(&of_colleague));
+    customer.talks_with(colleague);
+}
+
+#[test]
 fn a_leg_keeps_its_own_connection_when_that_of_its_registration_is_lost() {
     const CONTACT: &str = "Contact: <sip:a@192.168.7.7:5060;transport=tcp>";
     let ladder = Ladder::new(3, RESOURCES);
