@@ -103,6 +103,7 @@ impl Applied for ApplyListener {
                         archive.end(cdr, &parts.site.cluster.resources());
                     }
                 }
+                Delta::ClosingMoved(_) if planted("adopted-end-unattended") => {}
                 Delta::ClosingMoved(home) => parts.home_controller.adopt_closing(*home),
                 Delta::Shards => parts.home_controller.wake(),
                 Delta::HandedOver(record) if parts.calls.has(record.id) => {

@@ -2,6 +2,7 @@
 //! of a node, which holds every command that was committed, by applying it once more.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Write as _};
 
 use call::{CallCommand, CallRecord, Change, Limited, LimitedBy, Phase};
 use cluster::log::{Position, Record, scan};
@@ -170,107 +171,48 @@ fn phase(record: &CallRecord) -> &'static str {
 }
 
 fn name(command: &Command, phase: &str) -> String {
-    let change = match command {
-        Command::Call {
-            command: CallCommand::Change(change),
-            ..
-        } => change,
-        _ => return command_name(command).to_owned(),
-    };
-    let change = match change {
-        Change::Attempt(_) => "attempt",
-        Change::Progress(_) => "progress",
-        Change::Cancel(_) => "cancel",
-        Change::Confirm(_) => "confirm",
-        Change::Acked(_) => "acked",
-        Change::Update(_) => "update",
-        Change::Advance(..) => "advance",
-        Change::End(_) => "end",
-        Change::Rehome(_) => "rehome",
-        Change::Mark(_) => "mark",
-        Change::Ivr(_) => "flow",
-        Change::Tagged(_) => "tagged",
-        Change::Identified(_) => "identified",
-        Change::Reinvite(_) => "reinvite",
-        Change::Event(_) => "event",
-        Change::Foreign(_) => "foreign",
-        Change::Dismissals(_) => "dismissals",
-        Change::OwnInvite(..) => "own-invite",
-        Change::Moved(..) => "moved",
-        Change::Latched(..) => "latched",
-        Change::Warned(_) => "warned",
-        Change::Transfers(_) => "transfers",
-        Change::Replace(_) => "replace",
-        Change::Proof(_) => "proof",
-        Change::Retry(_) => "retry",
-        Change::Services(_) => "services",
-    };
-    format!("{phase}+{change}")
-}
-
-fn command_name(command: &Command) -> &'static str {
-    match command {
-        Command::Boot(_) => "boot",
-        Command::Call {
-            command: CallCommand::Admit(_),
-            ..
-        } => "admit",
-        Command::Call {
-            command: CallCommand::Refuse(_),
-            ..
-        } => "refuse",
-        Command::Call { .. } => "change",
+    let name = match command {
+        Command::Call { command, .. } => match command {
+            CallCommand::Change(Change::Ivr(_)) => return format!("{phase}+flow"),
+            CallCommand::Change(change) => return format!("{phase}+{}", variant(change)),
+            other => return variant(other),
+        },
         Command::PutResources(_) => "put",
         Command::DeleteResource { .. } => "delete",
-        Command::CdrsDurable(_) | Command::AdoptCdrs(..) => "cdrs-durable",
-        Command::Tick => "tick",
-        Command::Evict { .. } | Command::EvictWith(_) => "evict",
-        Command::Opened(_) => "opened",
-        Command::Leave => "leave",
-        Command::Return => "return",
-        Command::Yield { .. } => "yield",
-        Command::Drain { .. } | Command::DrainWith(..) => "drain",
-        Command::Resume(_) => "resume",
-        Command::Remove(_) => "remove",
-        Command::RaiseVersion(_) => "raise-version",
-        Command::Register(_) => "register",
+        Command::AdoptCdrs(..) => "cdrs-durable",
+        Command::EvictWith(_) => "evict",
+        Command::DrainWith(..) => "drain",
         Command::RegistrationUpdate(_) => "enrol",
-        Command::Restore(_) => "restore",
-        Command::Health(_) => "health",
-        Command::Sink(_) => "sink",
-        Command::Balance(_) => "balance",
-        Command::Access(_) => "access",
-        Command::User(_) => "user",
-        Command::Connections(_) => "connections",
-        Command::Calendar(_) => "calendar",
-        Command::Edit(_) => "edit",
-        Command::Certificate(_) => "certificate",
         Command::NodePlacement(_) => "seat",
-        Command::Exhausted(_) => "exhausted",
-        Command::AddressFailed(..) => "address-failed",
-        Command::Unbind(..) => "unbind",
-        Command::Presence(_) | Command::Pause(_) => "presence",
-        Command::Blocklist(_) => "blocklist",
-        Command::DeletePrompt(_) => "delete-prompt",
-        Command::Stage(_) => "stage",
-        Command::Billing(_) => "billing",
-        Command::Shard(command) => match **command {
-            ShardCommand::Wish(_) => "shard-wish",
-            ShardCommand::Found { .. } => "shard-found",
-            ShardCommand::Close(_) => "shard-close",
-            ShardCommand::Recall(_) => "shard-recall",
-            ShardCommand::Events(..) => "shard-news",
-            ShardCommand::Fetch(_) => "shard-fetch",
-            ShardCommand::Withdraw(..) => "shard-withdraw",
-            ShardCommand::WriteOff(_) => "shard-write-off",
-            ShardCommand::FetchFrozen(_) => "shard-fetch-frozen",
-            ShardCommand::FetchClosing(..) => "shard-fetch-closing",
-            ShardCommand::HandOver(_) => "shard-hand-over",
-        },
-        Command::Closed(_) => "closed",
-        Command::Orders(_) => "orders",
-        Command::ForTenants(order) => command_name(&order.command.clone().into()),
+        Command::Pause(_) => "presence",
+        Command::Shard(command) if matches!(**command, ShardCommand::Events(..)) => "shard-news",
+        Command::Shard(command) => return format!("shard-{}", variant(command)),
+        Command::ForTenants(order) => return name(&order.command.clone().into(), phase),
+        other => return variant(other),
+    };
+    name.to_owned()
+}
+
+/// The name of an enum's variant, such as `own-invite`.
+fn variant(value: &impl fmt::Debug) -> String {
+    struct Name(String);
+    impl fmt::Write for Name {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            text.clone_into(&mut self.0);
+            // A derived `Debug` writes the name first, and the fields may be large.
+            Err(fmt::Error)
+        }
     }
+    let mut name = Name(String::new());
+    let _ = write!(name, "{value:?}");
+    let dashed = name.0.chars().flat_map(|letter| {
+        letter
+            .is_uppercase()
+            .then_some('-')
+            .into_iter()
+            .chain([letter])
+    });
+    String::from_iter(dashed.skip(1)).to_lowercase()
 }
 
 const fn outcome_name(outcome: &Outcome) -> &'static str {

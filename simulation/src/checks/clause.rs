@@ -68,6 +68,7 @@ clauses! {
     SnapshotMakesState: "I-31 a snapshot restores the state",
     AppliedOnce: "I-31 a batch is applied once",
     DamageRefused: "I-31 a damaged log is refused, with its reason",
+    FreshIndex: "I-100 no SRTCP index is used twice",
     OneLeader: "I-32 at most one leader per term",
     SilentMinority: "I-33 a minority sends nothing",
     VersionSupported: "I-34 every member supports the version of the commands",

@@ -124,6 +124,7 @@ impl Devices {
                 offers_srtp: features.has(Feature::Srtp),
                 is_holding: false,
                 varies_names: true,
+                has_rtcp: features.has(Feature::Rtcp),
             };
             if features.has(Feature::Sofia) {
                 agent.invite_copies = InviteCopies::Answered;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use peer::media::Label;
 use peer::{CallRef, MediaPorts, Side};
 
 use crate::world::World;
-use crate::world::network::Wire;
+use crate::world::network::{Wire, lock};
 use crate::world::plan::Plan;
 use crate::world::process::Process;
 use crate::world::time::VirtualClock;
@@ -137,7 +137,7 @@ impl RtpNetwork {
 
     /// The RTP received by all ends so far.
     pub fn received(&self) -> MutexGuard<'_, ReceivedRtp> {
-        self.received.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.received)
     }
 
     /// Starts receiving RTP for an end of a call.
@@ -228,7 +228,7 @@ pub struct Ports {
 
 impl MediaPorts for Ports {
     fn open(&mut self, call: CallRef) -> SocketAddr {
-        let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut given = lock(&self.given);
         let port = FIRST_PORT + 2 * u16::try_from(given.len()).unwrap_or(u16::MAX / 4);
         *given.entry(call).or_insert(SocketAddr::new(self.at, port))
     }
@@ -250,12 +250,7 @@ impl RtpSenders {
 
     /// Starts sending RTP of the call with this number to `remote`. With `both_ways` the end also expects RTP.
     pub fn start(&mut self, call: CallRef, number: u32, remote: (SocketAddr, u8), both_ways: bool) {
-        let local = self
-            .ports
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&call)
-            .copied();
+        let local = lock(&self.ports).get(&call).copied();
         let Some(local) = local else { return };
         let rtp_network = &self.rtp_network;
         let now = self.rtp_network.clock.now();

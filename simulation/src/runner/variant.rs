@@ -109,11 +109,7 @@ fn use_tcp(plan: &mut Plan) {
         *contact = contact.replace('>', ";transport=tcp>");
     }
     for tenant in &mut plan.tenants {
-        for party in [
-            &mut tenant.trunk,
-            &mut tenant.carrier,
-            &mut tenant.second_carrier,
-        ] {
+        for party in tenant.parties() {
             party.0.extend([Feature::Tcp, Feature::Sofia]);
         }
     }

@@ -2,13 +2,14 @@
 //! messages, outcomes and lost homes late, and sends late.
 
 use std::future::poll_fn;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::task::ready;
 use std::time::Duration;
 
 use env::{BoxFuture, Spawn, Task};
 use machine::{Instant, Rng};
 
+use crate::world::network::lock;
 use crate::world::time::VirtualSpawn;
 
 /// A thread that the scheduler delays now and then.
@@ -32,11 +33,7 @@ impl LateThread {
 
 impl Spawn for LateThread {
     fn spawn(&self, name: &'static str, mut task: BoxFuture<'static, ()>) -> Box<dyn Task> {
-        let mut rng = self
-            .rng
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .fork();
+        let mut rng = lock(&self.rng).fork();
         let mut delay = None;
         let late = poll_fn(move |cx| {
             if delay.is_none() && rng.below(4) == 0 {

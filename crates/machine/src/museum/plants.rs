@@ -15,6 +15,10 @@ pub static PLANTS: &[Plant] = &[
     plant("snapshot-without-prices", "a snapshot is read without the tariffs of live calls", "I-31"),
     plant("snapshot-term-forgotten", "a node that starts from a snapshot misses the end of its term", "I-31"),
     plant("srtp-marks-forgotten", "a successor's SRTP indices begin at 0", "I-42, I-98"),
+    plant("srtcp-index-restarts", "a successor's SRTCP indices begin at 0", "I-100"),
+    plant("adopted-end-unattended", "an adopted call that is closing gets no actor", "I-11"),
+    plant("drain-moves-ringing-call", "a drain gives up a node's own address while a call rings there", "I-85"),
+    plant("billed-until-takeover", "a peer whose BYE was lost with its node is billed until the takeover", "I-71"),
     plant("former-legs-rollovers-kept", "after a takeover, a leg that replaces another continues its SRTP indices", "I-66")
         .by_test("a_leg_that_is_added_after_a_takeover_counts_its_rollovers_from_0"),
     plant("session-timer-restarts", "a session timer ignores the time since its commit", "I-17, I-98"),

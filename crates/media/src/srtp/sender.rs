@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::fmt;
 
 use env::{SrtpCount, SrtpKey, SrtpMark};
+use machine::museum::planted;
 
 use super::cipher::{Cipher, Packet};
 use super::control::ControlSender;
@@ -112,7 +113,8 @@ impl Sender {
     /// A sender that has sent nothing. `recorded`: the checkpoints of the call's earlier owners; `None` if there were
     /// none.
     pub fn new(key: SrtpKey, recorded: Option<Vec<SrtpMark>>) -> Sender {
-        let before = recorded.as_ref().map(|marks| {
+        let is_resumed = |_: &_| !planted("srtcp-index-restarts");
+        let before = recorded.as_ref().filter(is_resumed).map(|marks| {
             let control = marks.iter().find(|mark| mark.count == SrtpCount::Control);
             control.map_or(0, |mark| mark.value)
         });

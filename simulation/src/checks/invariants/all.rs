@@ -91,11 +91,7 @@ impl Checks {
         self.add_some(Clause::KeptAddress, KeptSafely::new(plan, guards()));
         let drains = drained_nodes::DrainedIsEmpty::default();
         self.add(Clause::DrainedIsEmpty, drains);
-        let owners = owners::Owned {
-            storm_start: storm_start(&plan.faults),
-            ..Default::default()
-        };
-        self.add(Clause::Owned, owners);
+        self.add(Clause::Owned, owners::Owned::new(storm_start(&plan.faults)));
         let history = takeovers::TrueHistory::new(plan, DETECT);
         self.add(Clause::TrueHistory, history);
         let links = dead_links::LeavesDeadLink::new(plan, world.wire.clone());

@@ -5,33 +5,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use call::NodeId;
-use machine::Instant;
 use node::NodeHandle;
 
+use super::grace_period::GracePeriod;
 use super::{Invariant, View};
 
 /// I-47, checked against the readiness that nodes report.
-#[derive(Debug, Default)]
-pub struct NodesAreAvailable {
-    /// Since when a node has neither served nor given a reason that holds.
-    since: BTreeMap<u64, Instant>,
-}
+pub struct NodesAreAvailable(GracePeriod<u64>);
 
-impl NodesAreAvailable {
-    fn observe(&mut self, at: Instant, node: u64, excuse: Option<&str>) -> Option<String> {
-        let Some(reported) = excuse else {
-            self.since.remove(&node);
-            return None;
-        };
-        let since = *self.since.entry(node).or_insert(at);
-        (at.since(since) > UNAVAILABLE_MAX).then(|| {
-            let reported = if reported.is_empty() {
-                "nothing"
-            } else {
-                reported
-            };
-            format!("node {node} reaches a leader but does not serve, and reports: {reported}")
-        })
+impl Default for NodesAreAvailable {
+    fn default() -> Self {
+        Self(GracePeriod::new(Duration::from_secs(5)))
     }
 }
 
@@ -55,8 +39,8 @@ impl Invariant for NodesAreAvailable {
         let is_non_member = |id: u64| {
             leading.is_some_and(|leader| leader.read(|state| state.node(NodeId(id)).is_none()))
         };
-        self.since.retain(|node, _| view.up.contains(node));
-        view.up.iter().find_map(|id| {
+        let mut reasons = BTreeMap::new();
+        for id in view.up {
             let reaches_leader = leader
                 .is_some_and(|leader| leader == *id || view.links.is_link_healthy(*id, leader));
             let node = view
@@ -73,34 +57,16 @@ impl Invariant for NodesAreAvailable {
                     .find(|(waiting, _)| waiting == id)
                     .map(|(_, reason)| reason.as_str()),
             };
-            self.observe(
-                view.at,
-                *id,
-                reported.filter(|reason| reaches_leader && !is_valid_reason(reason)),
-            )
-        })
-    }
-}
-
-const UNAVAILABLE_MAX: Duration = Duration::from_secs(5);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn i47_unavailability_without_a_valid_reason_is_found_after_five_seconds() {
-        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut invariant = NodesAreAvailable::default();
-        assert_eq!(invariant.observe(at(0), 1, Some("")), None);
-        assert_eq!(
-            invariant.observe(at(4_000), 1, None),
-            None,
-            "it serves for a moment"
-        );
-        assert_eq!(invariant.observe(at(4_010), 1, Some("")), None);
-        assert_eq!(invariant.observe(at(9_000), 1, Some("")), None);
-        assert!(invariant.observe(at(9_020), 1, Some("")).is_some());
-        assert!(is_valid_reason("the node drains") && !is_valid_reason("the node starts"));
+            if let Some(reason) =
+                reported.filter(|reason| reaches_leader && !is_valid_reason(reason))
+            {
+                reasons.insert(*id, reason);
+            }
+        }
+        let node = self.0.observe(view.at, reasons.keys().copied().collect())?;
+        let reason = reasons[&node];
+        Some(format!(
+            "node {node} reaches a leader but does not serve, and reports {reason:?}"
+        ))
     }
 }

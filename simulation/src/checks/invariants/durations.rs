@@ -13,7 +13,7 @@ use super::one_sided_calls::may_be_uncommitted;
 use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::parties::peers::CallHistories;
-use crate::world::fault::{Effects, Exception};
+use crate::world::fault::{Effects, Exception, Kind};
 use crate::world::plan::Plan;
 use crate::world::time::TRANSACTION_TIMEOUT;
 
@@ -39,9 +39,8 @@ pub fn judge(
         let is_lost = cdr["reason"]
             .to_string()
             .contains("lost with most of its nodes");
-        let is_within =
-            *bounds.start() <= billed + TOLERANCE && billed <= *bounds.end() + TOLERANCE;
-        if !is_within && !effects.excuses(number, is_lost.then_some(Exception::Storm)) {
+        let excuse = is_lost.then_some(Exception::Storm);
+        if !bounds.contains(&billed) && !effects.excuses(number, excuse) {
             let found = format!(
                 "call #{number}: {} has {billed:?}, expected {bounds:?}",
                 cdr["id"]
@@ -146,7 +145,18 @@ fn bounds(
         let heard = effects.unavailability_at(over + COMMIT).end - COMMIT;
         latest = latest.min(heard + unheard + effects.delay(number));
     }
-    Some((number, earliest.since(answered)..=latest.since(picked_up)))
+    let mut longest = latest.since(picked_up) + TOLERANCE;
+    // A peer that has left during a takeover is billed until its last sign of life, not until the takeover.
+    if let [fault] = &plan.faults[..]
+        && fault.kind == Kind::Crash
+        && cdr["reason"] == call::reason::DIALOG_GONE
+        && history.is_some()
+        && effects.adoption(number).is_none()
+    {
+        let last_sign = lost_bye.unwrap_or_default().max(fault.from);
+        longest = longest.min(last_sign.since(picked_up) + COMMIT);
+    }
+    Some((number, earliest.since(answered + TOLERANCE)..=longest))
 }
 
 /// The time after the loss of a connection until its peer is probed: T2 and T1, for a caller that has just been answered.

@@ -12,7 +12,7 @@ pub(super) struct GracePeriod<T> {
     duration: Duration,
 }
 
-impl<T: Copy + Ord> GracePeriod<T> {
+impl<T: Clone + Ord> GracePeriod<T> {
     pub(super) const fn new(duration: Duration) -> GracePeriod<T> {
         GracePeriod {
             since: BTreeMap::new(),
@@ -22,13 +22,12 @@ impl<T: Copy + Ord> GracePeriod<T> {
 
     /// Records the items present now. Returns one that has persisted too long.
     pub(super) fn observe(&mut self, now: Instant, seen: Vec<T>) -> Option<T> {
-        self.since = seen
-            .into_iter()
-            .map(|key| (key, self.since.get(&key).copied().unwrap_or(now)))
-            .collect();
-        self.since
-            .iter()
-            .find(|(_, since)| now.since(**since) > self.duration)
-            .map(|(key, _)| *key)
+        self.since.retain(|key, _| seen.contains(key));
+        for key in seen {
+            self.since.entry(key).or_insert(now);
+        }
+        let mut all = self.since.iter();
+        let (key, _) = all.find(|(_, since)| now.since(**since) > self.duration)?;
+        Some(key.clone())
     }
 }

@@ -80,10 +80,13 @@ use std::sync::Arc;
 
 use call::{CallRecord, Phase, Side};
 use cluster::{CdrFilter, LiveCall, State};
+use env::Clock as _;
 use machine::Instant;
 use node::NodeHandle;
 
+use crate::world::World;
 use crate::world::links::Links;
+use crate::world::members::Members;
 use crate::world::network::Hop;
 use crate::world::plan::{device_name, is_peer};
 use crate::world::process::Process;
@@ -166,6 +169,23 @@ pub struct View<'a> {
 }
 
 impl<'a> View<'a> {
+    /// Shows the present state of a world to `check`.
+    pub(crate) fn with<T>(
+        world: &World,
+        members: &Members,
+        check: impl FnOnce(&View<'_>) -> T,
+    ) -> T {
+        let nodes = members.alive();
+        check(&View {
+            at: world.clock.now(),
+            nodes: &nodes,
+            changed: &nodes,
+            up: &members.up(),
+            waiting: &members.waiting(),
+            links: &world.links,
+        })
+    }
+
     /// The node that has applied most.
     fn newest(&self) -> Option<&'a NodeHandle> {
         let nodes = self.nodes.iter();

@@ -9,7 +9,7 @@ use super::legs::{Leg, Legs};
 use crate::checks::Clause;
 use crate::checks::oracle::{Circumstance, Oracle, Violation};
 use crate::world::fault::{Effects, Exception};
-use crate::world::plan::{Plan, node_at};
+use crate::world::plan::{Plan, is_callee, node_at};
 use crate::world::time::TRANSACTION_TIMEOUT;
 
 /// Judges all legs, when all should be over.
@@ -83,8 +83,11 @@ fn exception(
     } else if effects.was_call_refused(number, peer, from, until) {
         Some(Exception::FixedHomeLost)
     } else if leg.answered.is_none() || !leg.is_caller && leg.acked.is_none() {
-        // Nothing repeats a lost CANCEL or refusal, and nobody may know of a lost answer.
-        effects.exception(number, from, until)
+        // Nothing repeats a lost CANCEL or refusal, and nobody may know of a lost answer. But an adopting node cancels.
+        let is_cancelled = leg.released.is_some_and(|at| at <= from + FOUND_WITHIN);
+        let is_forgotten = is_callee(peer) && leg.held.is_none() && !is_cancelled;
+        let exception = effects.exception(number, from, until);
+        exception.filter(|cause| !is_forgotten || *cause != Exception::FixedHomeLost)
     } else {
         // After a storm or a loss, one timeout must be enough.
         effects.exception(number, from.max(until - TRANSACTION_TIMEOUT), until)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::{CallId, Cdr, HomeId};
+use call::{CallId, Cdr, HomeId, Phase};
 use cluster::{State, TakeoverCause, TakeoverEntry};
 use machine::Instant;
 
@@ -35,6 +35,8 @@ struct Holding {
     incarnation: u32,
     epoch: u64,
     calls: usize,
+    /// Whether it is a node's own address at which a call rings.
+    must_stay: bool,
     /// Those of its calls that are in the main group.
     records: Vec<CallId>,
 }
@@ -106,19 +108,22 @@ impl TrueHistory {
         entry: &TakeoverEntry,
         is_next: bool,
     ) -> Option<String> {
-        use TakeoverCause::{Crashed, Rebalanced, Restarted, Unreachable};
+        use TakeoverCause::{Crashed, Drained, Rebalanced, Restarted, Unreachable};
         if entry.from.0 != was.node {
             return Some(format!("node {} held the home", was.node));
         }
         if entry.cause != Rebalanced && self.faults.iter().all(|fault| fault.from > now) {
             return Some("no fault has begun".to_owned());
         }
+        let is_alone = storm_start(&self.faults).is_none_or(|start| start > now);
+        if entry.cause == Drained && is_next && is_alone && was.must_stay {
+            return Some("a call still rang there".to_owned());
+        }
         let is_measured = matches!(entry.cause, Crashed | Unreachable);
         if !is_measured && !entry.cause.is_unobserved() {
             return None;
         }
         // A shard reports its last calls later, and another eviction in the batch can add adopted calls.
-        let is_alone = storm_start(&self.faults).is_none_or(|start| start > now);
         if is_next && is_alone && !self.has_shards && entry.calls as usize != was.calls {
             return Some(format!("the home had {} calls", was.calls));
         }
@@ -217,9 +222,11 @@ fn holdings(state: &State) -> BTreeMap<HomeId, Holding> {
         if let Some(holder) = home.holder
             && let Some(node) = state.node(holder)
         {
-            let records = state.calls().filter(|record| record.home == id);
+            let records = || state.calls().filter(|record| record.home == id);
+            let rings = records().any(|record| matches!(record.phase, Phase::Ringing { .. }));
             let holding = Holding {
-                records: records.map(|record| record.id).collect(),
+                must_stay: rings && home.floating().is_none(),
+                records: records().map(|record| record.id).collect(),
                 node: holder.0,
                 incarnation: node.incarnation.0,
                 epoch: home.epoch.0,

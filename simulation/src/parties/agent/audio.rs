@@ -20,6 +20,10 @@ pub struct Audio {
     pub profile: Profile,
     local: SocketAddr,
     pub(super) socket: Option<Arc<dyn Datagrams>>,
+    /// The socket for RTCP.
+    pub(super) control: Option<Arc<dyn Datagrams>>,
+    /// The SRTCP packets that it has received, by their key, and their SSRC and index.
+    reports: BTreeMap<(String, Vec<u8>), Vec<u8>>,
     version: u32,
     /// Each payload type that it has described. They keep their meaning (RFC 3264 §8.3.2).
     payload_types: BTreeMap<u8, Format>,
@@ -49,6 +53,8 @@ pub struct Profile {
     pub is_holding: bool,
     /// Whether every third of its streams has unregistered codec names.
     pub varies_names: bool,
+    /// Whether it has a port for RTCP.
+    pub has_rtcp: bool,
 }
 
 /// An RTP packet that was received.
@@ -85,6 +91,8 @@ impl Audio {
             profile,
             local,
             socket,
+            control: None,
+            reports: BTreeMap::new(),
             version: 0,
             payload_types: BTreeMap::new(),
             described: Vec::new(),
@@ -302,6 +310,41 @@ impl Audio {
             .into_iter()
             .filter_map(|(source, bytes)| self.open(source, bytes))
             .collect()
+    }
+
+    /// Sends a sender report with this NTP timestamp (RFC 3550 §6.4.1).
+    pub(crate) fn send_report(&mut self, timestamp: u64) {
+        let Some((socket, mut to)) = self.control.as_ref().zip(self.destination()) else {
+            return;
+        };
+        let ssrc = u32::from(self.local.port()).to_be_bytes();
+        let mut packet = [&[0x80, 200, 0, 6], &ssrc[..], &timestamp.to_be_bytes()].concat();
+        packet.resize(28 + GROWTH_MAX, 0);
+        let seal = |sender: &mut Sender| sender.seal_rtcp(&mut packet, 28);
+        let length = self.sender.as_mut().map_or(Ok(28), seal);
+        packet.truncate(length.expect("it can be protected"));
+        to.set_port(to.port() + 1);
+        let bytes = packet.into();
+        socket.send(&[Outgoing { to, bytes }]);
+    }
+
+    /// Takes the RTCP that has arrived. Gives whether one differs from an earlier one with its index (RFC 3711 §9.1).
+    pub(crate) fn receives_reused_index(&mut self) -> bool {
+        for (_, bytes) in self.control.iter().flat_map(|socket| datagrams(&**socket)) {
+            // A new receiver has no replay window, so it only checks the tag, which follows the index.
+            if let Some((inline, receiver)) = &self.receiver
+                && Receiver::new(*receiver.key(), Vec::new())
+                    .open_rtcp(&mut bytes.clone())
+                    .is_ok()
+            {
+                let index = [&bytes[4..8], &bytes[bytes.len() - 14..][..4]].concat();
+                let earlier = self.reports.insert((inline.clone(), index), bytes.clone());
+                if earlier.is_some_and(|earlier| earlier != bytes) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     fn socket(&self) -> &dyn Datagrams {

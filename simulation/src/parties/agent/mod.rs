@@ -291,7 +291,11 @@ impl Agent {
         };
         let socket = self.link.network.bind((host, port).into());
         let socket = socket.expect("each dialog has a media port of its own");
-        Audio::new(socket.local(), Some(socket), self.profile.clone())
+        let mut audio = Audio::new(socket.local(), Some(socket), self.profile.clone());
+        if self.profile.has_rtcp {
+            audio.control = self.link.network.bind((host, port + 1).into()).ok();
+        }
+        audio
     }
 
     /// The next request of a dialog. An INVITE has an offer.

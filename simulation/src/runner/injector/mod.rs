@@ -159,19 +159,7 @@ impl<'a> Injector<'a> {
             if let Some(backup) = &mut self.backup {
                 backup.step(clock.now(), self.members);
             }
-            let nodes = self.members.alive();
-            let up = self.members.up();
-            let waiting = self.members.waiting();
-            let at = clock.now();
-            let links = &*self.world.links;
-            self.oracle.inspect(&View {
-                at,
-                nodes: &nodes,
-                changed: &nodes,
-                up: &up,
-                waiting: &waiting,
-                links,
-            });
+            View::with(self.world, self.members, |view| self.oracle.inspect(view));
         }
     }
 

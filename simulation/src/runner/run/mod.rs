@@ -184,10 +184,7 @@ fn oracle(plan: &Plan, world: &mut World, checks: Checks) -> Arc<Oracle> {
         let hop = hop.with_primary_addresses();
         let message = SipText::read(bytes);
         if let Some((eavesdropper, message)) = eavesdropper.as_ref().zip(message.as_ref()) {
-            let found = eavesdropper
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .observe(at, process.node(), hop, (message, bytes));
+            let found = lock(eavesdropper).observe(at, process.node(), hop, (message, bytes));
             if let Some(found) = found {
                 watch.found(at, Clause::NoReplay, found);
             }
@@ -199,10 +196,7 @@ fn oracle(plan: &Plan, world: &mut World, checks: Checks) -> Arc<Oracle> {
         if let Some(message) = message
             && !crate::checks::conversations::is_party(hop)
         {
-            behaviour
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .observe(&message, process.node() == 0);
+            lock(&behaviour).observe(&message, process.node() == 0);
         }
     }));
     oracle
@@ -370,17 +364,7 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
     logged_errors::judge(&oracle, plan);
     one_sided_calls::judge(&oracle, at, &lock(&legs), &effects, plan);
     deadlines::judge(&oracle, at, &lock(&legs), &effects, plan);
-    let up = members.up();
-    let waiting = members.waiting();
-    let links = &*world.links;
-    let violations = oracle.end(&View {
-        at,
-        nodes: &nodes,
-        changed: &nodes,
-        up: &up,
-        waiting: &waiting,
-        links,
-    });
+    let violations = View::with(&world, &members, |view| oracle.end(view));
     let of_centre = figures.centre.iter().flat_map(|centre| &centre.placed);
     let calls: Vec<u32> = histories.calls.keys().chain(of_centre).copied().collect();
     figures.placed = calls.len() + figures.conversations.len();

@@ -166,6 +166,7 @@ impl Call {
         let confirm = answer.confirm;
         // A peer may have hung up unnoticed at any time since the former holder was last seen.
         let attended = match cx.context().status.former_holder_seen_at() {
+            Some(_) if planted("billed-until-takeover") => answer.age,
             Some(at) => answer.age.saturating_sub(cx.now().since(at)),
             None => answer.age,
         };

@@ -205,7 +205,7 @@ impl HomeController {
         let known = *lock(&self.moves.staying_call);
         let staying = self.site.cluster.staying_call(home, known);
         *lock(&self.moves.staying_call) = staying;
-        staying.is_some()
+        staying.is_some() && !planted("drain-moves-ringing-call")
     }
 
     /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.

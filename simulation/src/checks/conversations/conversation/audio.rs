@@ -42,6 +42,11 @@ pub(in crate::checks::conversations) fn exchange_audio(
             .current(cx.now - Duration::from_millis(20));
         leg.phone
             .exchange_audio(cx.now, &mut cx.devices[leg.phone.device]);
+        let audio = &mut cx.devices[leg.phone.device].dialogs[leg.phone.dialog].audio;
+        if audio.receives_reused_index() {
+            let found = format!("{} gets two reports with one index", leg.role);
+            conversation.verdict.fail(Clause::FreshIndex, found);
+        }
         let received_tone = leg.phone.receiver.detector.current(cx.now);
         if leg.phone.is_live() && (received_tone != before || !leg.phone.receiver.digits.is_empty())
         {

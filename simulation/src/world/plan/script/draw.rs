@@ -60,6 +60,10 @@ pub(crate) fn draw(plan: &mut Plan, is_service: bool) {
             generator.choose_stacks(tenant, Feature::TriesAgain);
         }
     }
+    for party in tenants.iter_mut().flat_map(TenantScript::parties) {
+        let drawn = Features([Feature::Rtcp].into()).draw(&mut generator.rng, &[Scope::Party]);
+        party.0.extend(drawn.0);
+    }
     plan.tenants = tenants;
     plan.outages = outages;
     plan.neighbours = draw_neighbours(plan);
@@ -84,8 +88,8 @@ impl Generator<'_> {
                 Feature::Ipv6 => deployment.ipv6,
                 Feature::SecondInterface => deployment.second_interface,
                 Feature::Nat => deployment.nat,
-                // It depends on the conversations: see `check_dialogs`.
-                Feature::DialogCheck => return false,
+                // These are drawn after the conversations.
+                Feature::DialogCheck | Feature::Rtcp => return false,
                 // These have a random stream of their own.
                 Feature::HandOver
                 | Feature::ApiHold
@@ -124,11 +128,7 @@ impl Generator<'_> {
     /// Draws which of the parties on streams have a habit of a certain SIP stack.
     fn choose_stacks(&mut self, tenant: &mut TenantScript, habit: Feature) {
         let habit = Features([habit].into());
-        for party in [
-            &mut tenant.trunk,
-            &mut tenant.carrier,
-            &mut tenant.second_carrier,
-        ] {
+        for party in tenant.parties() {
             if party.has_any(&[Feature::Tcp, Feature::Tls, Feature::Srtp]) {
                 party.0.extend(habit.draw(&mut self.rng, &[Scope::Party]).0);
             }
@@ -155,11 +155,7 @@ impl Generator<'_> {
             return;
         }
         let check = Features([Feature::DialogCheck, Feature::SessionTimer].into());
-        for party in [
-            &mut tenant.trunk,
-            &mut tenant.carrier,
-            &mut tenant.second_carrier,
-        ] {
+        for party in tenant.parties() {
             party.0.extend(check.draw(&mut self.rng, &[Scope::Party]).0);
         }
     }

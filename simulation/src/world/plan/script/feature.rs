@@ -56,6 +56,8 @@ features! {
     Tls = ("tls", Party, 15),
     /// SIP over TLS, and SRTP.
     Srtp = ("srtp", Party, 25),
+    /// It sends and receives RTCP.
+    Rtcp = ("rtcp", Party, 70),
     /// The party has an IPv6 address.
     Ipv6 = ("ipv6", Party, 25),
     /// It is in the network of a second interface.

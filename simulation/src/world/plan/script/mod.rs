@@ -127,6 +127,13 @@ impl Step {
     }
 }
 
+impl TenantScript {
+    /// The features of its trunk and its two carriers.
+    pub(crate) const fn parties(&mut self) -> [&mut Features; 3] {
+        [&mut self.trunk, &mut self.carrier, &mut self.second_carrier]
+    }
+}
+
 impl fmt::Display for TenantScript {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

@@ -18,11 +18,7 @@ pub(crate) fn retain_parts(plan: &mut Plan, mut is_kept: impl FnMut(usize) -> bo
     let mut indexes = 0..;
     let mut keep_next = || indexes.next().is_some_and(&mut is_kept);
     for tenant in &mut plan.tenants {
-        for features in [
-            &mut tenant.trunk,
-            &mut tenant.carrier,
-            &mut tenant.second_carrier,
-        ] {
+        for features in tenant.parties() {
             features.0.retain(|_| keep_next());
         }
         tenant.conversations.retain_mut(|script| {
