@@ -245,7 +245,7 @@ impl Phone {
                 audio.first_sequence =
                     u16::MAX - 50 - (self.began.as_nanos() / 1_000_000 % 100) as u16;
                 self.transmitter.send(audio, self.tone);
-                if now.as_nanos() / 20_000_000 % 50 == 0 {
+                if (now.as_nanos() / 20_000_000).is_multiple_of(50) {
                     audio.send_report(now.as_nanos());
                 }
             }

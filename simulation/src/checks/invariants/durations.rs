@@ -149,12 +149,13 @@ fn bounds(
     // A peer that has left during a takeover is billed until its last sign of life, not until the takeover.
     if let [fault] = &plan.faults[..]
         && fault.kind == Kind::Crash
+        && let Some(answer) = by_callee.filter(|at| *at < fault.from)
+        && left <= fault.from + PROBED_WITHIN
         && cdr["reason"] == call::reason::DIALOG_GONE
         && history.is_some()
         && effects.adoption(number).is_none()
     {
-        let last_sign = lost_bye.unwrap_or_default().max(fault.from);
-        longest = longest.min(last_sign.since(picked_up) + COMMIT);
+        longest = lost_bye.unwrap_or_default().max(fault.from).since(answer) + COMMIT;
     }
     Some((number, earliest.since(answered + TOLERANCE)..=longest))
 }

@@ -31,3 +31,18 @@ impl<T: Clone + Ord> GracePeriod<T> {
         Some(key.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_wait_is_found_and_a_break_resets_it() {
+        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+        let mut lasting = GracePeriod::new(Duration::from_millis(1_500));
+        assert_eq!(lasting.observe(at(0), vec!['a', 'b']), None);
+        assert_eq!(lasting.observe(at(800), vec!['b']), None);
+        assert_eq!(lasting.observe(at(1_500), vec!['a', 'b']), None);
+        assert_eq!(lasting.observe(at(1_501), vec!['a', 'b']), Some('b'));
+    }
+}

@@ -82,15 +82,20 @@ fn exception(
         effects.storm(until - FOUND_WITHIN, until)
     } else if effects.was_call_refused(number, peer, from, until) {
         Some(Exception::FixedHomeLost)
-    } else if leg.answered.is_none() || !leg.is_caller && leg.acked.is_none() {
-        // Nothing repeats a lost CANCEL or refusal, and nobody may know of a lost answer. But an adopting node cancels.
+    } else {
+        // Nothing repeats a lost CANCEL or refusal, and nobody may know of a lost answer. For other legs, one timeout after
+        // a storm or a loss must be enough.
+        let is_unconfirmed = leg.answered.is_none() || !leg.is_caller && leg.acked.is_none();
+        let since = if is_unconfirmed {
+            from
+        } else {
+            from.max(until - TRANSACTION_TIMEOUT)
+        };
+        // A node that adopts a ringing call cancels its INVITE.
         let is_cancelled = leg.released.is_some_and(|at| at <= from + FOUND_WITHIN);
         let is_forgotten = is_callee(peer) && leg.held.is_none() && !is_cancelled;
-        let exception = effects.exception(number, from, until);
+        let exception = effects.exception(number, since, until);
         exception.filter(|cause| !is_forgotten || *cause != Exception::FixedHomeLost)
-    } else {
-        // After a storm or a loss, one timeout must be enough.
-        effects.exception(number, from.max(until - TRANSACTION_TIMEOUT), until)
     }
 }
 

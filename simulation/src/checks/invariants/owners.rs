@@ -48,7 +48,7 @@ impl Invariant for Owned {
     }
 }
 
-/// The live and closing calls of a node's homes that it has no actor for.
+/// The live and closing calls of a node's homes of which it keeps nothing.
 fn unattended(node: &NodeHandle) -> Vec<String> {
     let (id, running) = (node.config().id, node.kept_calls());
     node.cluster().read(|state| {
@@ -57,7 +57,7 @@ fn unattended(node: &NodeHandle) -> Vec<String> {
         records
             .filter(|record| !running.contains(&record.id))
             .filter(|record| state.home(record.home).and_then(|home| home.holder) == Some(id))
-            .map(|record| format!("node {id} has no actor for call {}", record.id))
+            .map(|record| format!("node {id} does not run call {}", record.id))
             .collect()
     })
 }

@@ -70,20 +70,3 @@ impl Invariant for NoShardStall {
 
 /// An election of the main group, and a snapshot that a shard's upkeep waits for, take less.
 const WAIT_MAX: Duration = Duration::from_millis(1_500);
-
-#[cfg(test)]
-mod tests {
-    use machine::Instant;
-
-    use super::*;
-
-    #[test]
-    fn i55_a_lasting_wait_is_found_and_a_break_resets_it() {
-        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut lasting = GracePeriod::new(WAIT_MAX);
-        assert_eq!(lasting.observe(at(0), vec!['a', 'b']), None);
-        assert_eq!(lasting.observe(at(800), vec!['b']), None);
-        assert_eq!(lasting.observe(at(1_500), vec!['a', 'b']), None);
-        assert_eq!(lasting.observe(at(1_501), vec!['a', 'b']), Some('b'));
-    }
-}

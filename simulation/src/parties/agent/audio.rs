@@ -312,19 +312,20 @@ impl Audio {
             .collect()
     }
 
-    /// Sends a sender report with this NTP timestamp (RFC 3550 §6.4.1).
+    /// Sends a sender report with this NTP timestamp, and a CNAME (RFC 3550 §6.1, §6.4.1, §6.5).
     pub(crate) fn send_report(&mut self, timestamp: u64) {
-        let Some((socket, mut to)) = self.control.as_ref().zip(self.destination()) else {
+        let remote = self.destination().filter(|to| to.port() != 0);
+        let Some((socket, to)) = self.control.as_ref().zip(remote) else {
             return;
         };
-        let ssrc = u32::from(self.local.port()).to_be_bytes();
-        let mut packet = [&[0x80, 200, 0, 6], &ssrc[..], &timestamp.to_be_bytes()].concat();
-        packet.resize(28 + GROWTH_MAX, 0);
-        let seal = |sender: &mut Sender| sender.seal_rtcp(&mut packet, 28);
-        let length = self.sender.as_mut().map_or(Ok(28), seal);
+        let ssrc = &u32::from(self.local.port()).to_be_bytes()[..];
+        let report = [&[0x80, 200, 0, 6], ssrc, &timestamp.to_be_bytes(), &[0; 12]].concat();
+        let name = [&[0x81, 202, 0, 2], ssrc, &[1, 1, b'a', 0]].concat();
+        let mut packet = [report, name, vec![0; GROWTH_MAX]].concat();
+        let seal = |sender: &mut Sender| sender.seal_rtcp(&mut packet, 40);
+        let length = self.sender.as_mut().map_or(Ok(40), seal);
         packet.truncate(length.expect("it can be protected"));
-        to.set_port(to.port() + 1);
-        let bytes = packet.into();
+        let (to, bytes) = ((to.ip(), to.port().wrapping_add(1)).into(), packet.into());
         socket.send(&[Outgoing { to, bytes }]);
     }
 
@@ -356,6 +357,9 @@ impl Audio {
             let header = read_rtp(&bytes)?;
             let (length, _) = receiver.open_rtp(&mut bytes, &header).ok()?;
             bytes.truncate(length);
+        } else if self.sender.is_some() && self.remote.is_none() {
+            // It has offered SRTP, and the answer with the key is still to come.
+            return None;
         }
         let (header, payload) = bytes.split_first_chunk::<12>()?;
         Some(Packet {

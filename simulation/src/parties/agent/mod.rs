@@ -182,9 +182,10 @@ impl Agent {
         self.receive(Message { text, hop });
     }
 
-    /// Frees the media port of a dialog, and ends its retransmissions.
+    /// Frees the media ports of a dialog, and ends its retransmissions.
     pub fn close(&mut self, index: usize) {
         self.dialogs[index].audio.socket = None;
+        self.dialogs[index].audio.control = None;
         self.transactions.forget(self.dialogs[index].call_id());
     }
 
