@@ -265,8 +265,12 @@ impl Dialogs {
         }
     }
 
-    /// A peer has accepted a request that was written before its leg moved to another address of ours.
-    pub(in crate::dialogs) fn former_contact_accepted(&mut self, cx: &mut CallContext, side: Side) {
+    /// A peer has accepted a request that was written before its leg moved to another address of ours, or our SDP changed.
+    pub(in crate::dialogs) fn outdated_request_accepted(
+        &mut self,
+        cx: &mut CallContext,
+        side: Side,
+    ) {
         if self.reinvite_deadline(side).is_some() {
             self.rehome_later(cx, side, ADDRESS_WAIT);
         } else if cx.is_answered() {
