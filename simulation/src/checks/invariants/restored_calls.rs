@@ -48,7 +48,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".connection .flow.local .flow.remote .caller.local .ingress.local .carried_in .binding .located .hops"),
     (Rule::Any, ".tcp_for_size .next_hop_name .liveness .check .connection_checks .lost_acks .lingers_until .expires_at"),
     (Rule::Any, ".ack_wanted_until .resumed .is_inherited .is_repeated .stale.first .digests .attached .told .recalled"),
-    (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait"),
+    (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait .deprioritized"),
     (Rule::While("lost_attempt: Some|state: Held"), "call"),
     (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Expiry|Provisional|Glare"), ".timers.set"),
     // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
