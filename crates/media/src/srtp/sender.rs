@@ -113,11 +113,13 @@ impl Sender {
     /// A sender that has sent nothing. `recorded`: the checkpoints of the call's earlier owners; `None` if there were
     /// none.
     pub fn new(key: SrtpKey, recorded: Option<Vec<SrtpMark>>) -> Sender {
-        let is_resumed = |_: &_| !planted("srtcp-index-restarts");
-        let before = recorded.as_ref().filter(is_resumed).map(|marks| {
+        let mut before = recorded.as_ref().map(|marks| {
             let control = marks.iter().find(|mark| mark.count == SrtpCount::Control);
             control.map_or(0, |mark| mark.value)
         });
+        if planted("srtcp-index-restarts") {
+            before = None;
+        }
         Sender {
             cipher: Cipher::rtp(&key),
             control: ControlSender::new(&key, before),

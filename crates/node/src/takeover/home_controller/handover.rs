@@ -202,10 +202,13 @@ impl HomeController {
 
     /// Whether a home has a call that no other could adopt without loss.
     fn has_staying_call(&self, home: HomeId) -> bool {
+        if planted("drain-moves-ringing-call") {
+            return false;
+        }
         let known = *lock(&self.moves.staying_call);
         let staying = self.site.cluster.staying_call(home, known);
         *lock(&self.moves.staying_call) = staying;
-        staying.is_some() && !planted("drain-moves-ringing-call")
+        staying.is_some()
     }
 
     /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.
