@@ -1,7 +1,6 @@
 //! Indicates to the parties that support `record-aware` whether their call is being recorded (RFC 7866 §6.1.2, §7.1.2).
 
 use record::Side;
-use sip::Method;
 
 use super::Serving;
 use crate::media::indication::Indication;
@@ -27,11 +26,7 @@ impl Serving<'_> {
             if !self.media.lacks_indication(side) || !self.cx.may_reinvite(side) {
                 continue;
             }
-            let is_free = self
-                .dialogs
-                .dialog(side)
-                .is_some_and(|dialog| dialog.may_send(Method::Invite, true).is_ok());
-            if is_free && self.dialogs.reinvite_deadline(side).is_none() {
+            if self.dialogs.may_renegotiate(side) {
                 self.media.redescribe(self.cx, side);
                 self.dialogs.renegotiate(self.cx, self.media, side);
             }

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use dialog::Role;
 use record::{AddedLeg, CallId, Change, Flow, Link, Rehome, Replacement, Side};
-use sip::Method;
 use trunk::Party;
 
 use super::former::Former;
@@ -233,11 +232,10 @@ impl Transferring<'_> {
         while self.cx.is_answered()
             && let Some(&side) = self.state.stale.sides.first()
         {
-            let busy = self.dialogs.reinvite_deadline(side).is_some();
             let Some(leg) = self.dialogs.legs().get(side) else {
                 break;
             };
-            if busy || leg.dialog().may_send(Method::Invite, true).is_err() {
+            if !self.dialogs.may_renegotiate(side) {
                 break;
             }
             // The move to the relay has a re-INVITE of its own, since the peer may refuse other codecs.

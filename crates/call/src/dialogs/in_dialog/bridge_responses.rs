@@ -282,12 +282,8 @@ impl Dialogs {
         let near = exchange.received.as_ref().map(|received| received.side);
         let sent = exchange.sent.as_ref();
         let far = sent.map(|sent| sent.side);
+        let has_former_contact = sent.is_some_and(|sent| sent.former_local.is_some());
         let is_delayed = near.is_some() && sent.is_some_and(|sent| sent.body.is_empty());
-        // A transfer can write another offer during the commit, and its re-INVITE is then still needed.
-        let is_outdated = sent.is_some_and(|sent| {
-            let has_former_sdp = !sent.body.is_empty() && sent.body != media.ours(sent.side);
-            sent.former_local.is_some() || has_former_sdp
-        });
         match std::mem::replace(&mut exchange.step, Step::Open) {
             Step::Open => {}
             Step::Refusing(refusal) => self.respond_now(cx, index, &refusal.reply()),
@@ -316,7 +312,7 @@ impl Dialogs {
                 }
                 self.relay_answered(cx, media);
                 match far {
-                    Some(far) if is_outdated => self.outdated_request_accepted(cx, far),
+                    Some(far) if has_former_contact => self.former_contact_accepted(cx, far),
                     Some(far) => self.peer_moved(cx, media, far),
                     None => {}
                 }

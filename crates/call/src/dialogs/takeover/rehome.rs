@@ -18,7 +18,7 @@ use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::Event;
 use crate::base::sides::Sides;
-use crate::dialogs::in_dialog::exchange::{Exchange, Kind};
+use crate::dialogs::in_dialog::exchange::{Exchange, Kind, Step};
 use crate::dialogs::leg::Fallback;
 use crate::dialogs::takeover::lost_acks;
 use crate::dialogs::{Dialogs, Queued};
@@ -204,6 +204,19 @@ impl Dialogs {
         }
     }
 
+    /// Whether a peer can be given a new offer of our own now.
+    pub fn may_renegotiate(&self, side: Side) -> bool {
+        // The new offer would overtake the ACK that waits for this commit, and the commit would count as its acceptance.
+        let is_committing = self.exchanges.iter().any(|exchange| {
+            matches!(exchange.step, Step::Accepted(_))
+                && exchange.sent.as_ref().is_some_and(|sent| sent.side == side)
+        });
+        let is_free = self
+            .dialog(side)
+            .is_some_and(|dialog| dialog.may_send(Method::Invite, true).is_ok());
+        is_free && !is_committing && self.reinvite_deadline(side).is_none()
+    }
+
     /// Sends a peer the SDP that the call has for it, by re-INVITE, until that is accepted or refused for good.
     pub fn renegotiate(&mut self, cx: &mut CallContext, media: &Media, side: Side) {
         if let Some(leg) = self.legs.get_mut(side) {
@@ -265,12 +278,8 @@ impl Dialogs {
         }
     }
 
-    /// A peer has accepted a request that was written before its leg moved to another address of ours, or our SDP changed.
-    pub(in crate::dialogs) fn outdated_request_accepted(
-        &mut self,
-        cx: &mut CallContext,
-        side: Side,
-    ) {
+    /// A peer has accepted a request that was written before its leg moved to another address of ours.
+    pub(in crate::dialogs) fn former_contact_accepted(&mut self, cx: &mut CallContext, side: Side) {
         if self.reinvite_deadline(side).is_some() {
             self.rehome_later(cx, side, ADDRESS_WAIT);
         } else if cx.is_answered() {
