@@ -26,10 +26,7 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn fill(&self, out: &mut [u8]) {
-        self.0
-            .lock()
-            .expect("no holder of this lock panics")
-            .fill(out);
+        super::network::lock(&self.0).fill(out);
     }
 }
 

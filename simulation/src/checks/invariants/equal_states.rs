@@ -14,9 +14,9 @@ fn differ(one: &NodeHandle, other: &NodeHandle) -> Option<String> {
     let marks = one.marks().into_iter();
     let mut both = marks.filter_map(|mark| Some((mark, other.digest_at(mark.index)?)));
     let (mark, digest) = both.find(|(mark, digest)| mark.digest != *digest)?;
-    let (index, known, one, other) = (mark.index, mark.digest, one.node(), other.node());
+    let nodes = [one, other].map(|cluster| cluster.node().0);
     Some(format!(
-        "at index {index}, node {one} had {known:016x} and node {other} {digest:016x}, and both serve"
+        "nodes {nodes:?} both serve, but had {mark:?} and {digest}"
     ))
 }
 

@@ -50,7 +50,8 @@ impl Invariant for Owned {
 
 /// The live and closing calls of a node's homes of which it keeps nothing.
 fn unattended(node: &NodeHandle) -> Vec<String> {
-    let (id, running) = (node.config().id, node.kept_calls());
+    let id = node.config().id;
+    let running = node.kept_calls();
     node.cluster().read(|state| {
         let closing = state.closing().iter().map(|row| &row.record);
         let records = state.calls().chain(closing);

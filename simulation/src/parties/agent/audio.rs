@@ -325,7 +325,8 @@ impl Audio {
         let seal = |sender: &mut Sender| sender.seal_rtcp(&mut packet, 40);
         let length = self.sender.as_mut().map_or(Ok(40), seal);
         packet.truncate(length.expect("it can be protected"));
-        let (to, bytes) = ((to.ip(), to.port().wrapping_add(1)).into(), packet.into());
+        let to = SocketAddr::new(to.ip(), to.port().wrapping_add(1));
+        let bytes = packet.into();
         socket.send(&[Outgoing { to, bytes }]);
     }
 
