@@ -155,7 +155,8 @@ fn bounds(
         && history.is_some()
         && effects.adoption(number).is_none()
     {
-        longest = lost_bye.unwrap_or_default().max(fault.from).since(answer) + COMMIT;
+        let last_sign = lost_bye.unwrap_or_default().max(fault.from);
+        longest = longest.min(last_sign.since(answer) + COMMIT);
     }
     Some((number, earliest.since(answered + TOLERANCE)..=longest))
 }
