@@ -29,8 +29,16 @@ pub fn sweep() -> Result<(), Failure> {
 
 /// Runs every point of every call flow.
 pub fn cuts() -> Result<(), Failure> {
-    Run::new(shell::target().join(PROFILE).join("banyan-sim"))
-        .args(["cuts"])
+    // This further build takes less time than it saves.
+    Run::cargo("run")
+        .args([
+            "--profile",
+            "sweep",
+            "--package",
+            "simulation",
+            "--",
+            "cuts",
+        ])
         .run()
 }
 

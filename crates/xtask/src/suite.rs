@@ -116,8 +116,7 @@ fn append_prove_stages(stages: Stages) -> Stages {
         .needs(BUILD)
         .stage("deny", lint::deny)
         .stage("ebpf", ebpf::check)
-        .stage("cuts", after_build(seeds::cuts))
-        .needs(BUILD)
+        .stage("cuts", seeds::cuts)
         .stage("seeds", after_build(seeds::sweep))
         .needs(BUILD)
         .stage("kernel", || {
