@@ -6,7 +6,7 @@ use machine::Instant;
 
 use super::legs::Role;
 use super::restrictions::{Failure, Restriction, add_earlier_failures, judge_failure};
-use super::route::Stage;
+use super::route::{Route, Stage};
 use super::{BANS, Context, Conversation, Phase, flows, transfer};
 use crate::checks::Clause;
 use crate::checks::conversations::oracle::Expectation;
@@ -208,8 +208,13 @@ impl Conversation {
             }
             return is_silent;
         }
-        if self.route.is_none() {
+        let Some(route) = &self.route else {
             return false;
+        };
+        // Only a stored plan has such a call.
+        if route.stage().0 == Stage::Hunt && self.waits_for_itself(cx, route) {
+            self.abandon(cx);
+            return true;
         }
         // A NAT drops the refusal that another node sends in place of the lost one.
         let is_caller_stranded = self.stranded_at.is_some()
@@ -224,11 +229,8 @@ impl Conversation {
                 .lost_message(self.call_number(), self.began, cx.now)
                 == Some(Exception::ConnectionLost);
         // A spending cap outlasts the run, and with it a queue whose only agent is outside.
-        let waits_for_cap = cx.is_near_cap
-            && self
-                .route
-                .as_ref()
-                .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward));
+        let waits_for_cap =
+            cx.is_near_cap && route.has_queue() && route.features.has(Feature::Forward);
         let is_silent = waits_for_cap
             || self.may_be_back_in_flow(cx)
             || self.customer().is_none()
@@ -240,6 +242,11 @@ impl Conversation {
             self.abandon(cx);
         }
         is_silent
+    }
+
+    pub(super) fn waits_for_itself(&self, cx: &Context<'_>, route: &Route) -> bool {
+        let tenant = &cx.hosts.script;
+        route.has_queue() && tenant.needs_own_channel(&self.script, &route.features)
     }
 
     /// A flow continues with its next step if the target that the API has named is lost or refused.

@@ -388,6 +388,7 @@ pub(super) fn expected_progress(
         .is_some_and(|customer| conversation.legs[customer].phone.is_holding)
         || route.features.has(Feature::Queue)
             && conversation.route.is_some()
+            && !conversation.waits_for_itself(cx, route)
             && (is_channel_taken || cx.is_restricted(since))
         || stage == Stage::Bot
             && cx

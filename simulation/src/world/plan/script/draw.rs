@@ -393,17 +393,13 @@ impl Generator<'_> {
 /// Takes the queues from the routes of calls that would wait there for a channel or a paid leg that they have themselves.
 pub(crate) fn avoid_own_channels(plan: &mut Plan) {
     for tenant in &mut plan.tenants {
-        for script in &mut tenant.conversations {
-            let is_placed = script.features.has(Feature::Placed);
-            let has_channel = is_placed && tenant.trunk.has(Feature::OneChannel);
-            let has_paid_leg = tenant.paid_legs == Some(1)
-                && (is_placed || script.features.has(Feature::Outgoing));
+        let drawn = tenant.clone();
+        for (script, drawn_script) in tenant.conversations.iter_mut().zip(&drawn.conversations) {
             let steps = script.steps.iter_mut().map(|step| &mut step.route);
             for route in steps.chain([&mut script.features]) {
-                if has_channel || has_paid_leg && route.has(Feature::Forward) {
-                    route
-                        .0
-                        .retain(|feature| !matches!(feature, Feature::Queue | Feature::Overflow));
+                if drawn.needs_own_channel(drawn_script, route) {
+                    route.0.remove(&Feature::Queue);
+                    route.0.remove(&Feature::Overflow);
                 }
             }
         }

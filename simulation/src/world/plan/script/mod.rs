@@ -132,6 +132,14 @@ impl TenantScript {
     pub(crate) const fn parties(&mut self) -> [&mut Features; 3] {
         [&mut self.trunk, &mut self.carrier, &mut self.second_carrier]
     }
+
+    /// Whether the target of a route needs the only channel or paid leg, which its caller has.
+    pub(crate) fn needs_own_channel(&self, script: &Script, route: &Features) -> bool {
+        let is_placed = script.features.has(Feature::Placed);
+        let is_paid = is_placed || script.features.has(Feature::Outgoing);
+        is_placed && self.trunk.has(Feature::OneChannel)
+            || is_paid && self.paid_legs == Some(1) && route.has(Feature::Forward)
+    }
 }
 
 impl fmt::Display for TenantScript {

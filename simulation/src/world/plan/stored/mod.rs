@@ -17,6 +17,7 @@ pub(crate) use fields::{Line, lines, mixes, text};
 
 use crate::Plan;
 use crate::world::fault::{Kind, Who};
+use crate::world::plan::cuts;
 use crate::world::plan::script::{self, ConversationsError};
 
 /// A plan with the reason to keep it.
@@ -94,8 +95,7 @@ impl Stored {
     }
 
     fn read(path: &Path) -> Result<Stored, StoredError> {
-        let mut stored = legacy::read(&fs::read_to_string(path)?)?;
-        script::avoid_own_channels(&mut stored.plan);
+        let stored = legacy::read(&fs::read_to_string(path)?)?;
         check_nodes(&stored.plan)?;
         script::validate(&stored.plan)?;
         Ok(stored)
@@ -165,13 +165,9 @@ fn check_nodes(plan: &Plan) -> Result<(), StoredError> {
                 FaultError::UnknownNode(plan.nodes)
             }
             (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => FaultError::NoVictim,
-            (_, who)
-                if crate::world::plan::cuts::cut_after(plan).is_some()
-                    && (!crate::world::plan::cuts::victims(plan).contains(&who)
-                        || plan.faults.len() > 1) =>
-            {
-                FaultError::NotACut
-            }
+            _ if cuts::cut_after(plan).is_none() => continue,
+            _ if plan.faults.len() > 1 => FaultError::NotACut,
+            (_, who) if !cuts::victims(plan).contains(&who) => FaultError::NotACut,
             _ => continue,
         };
         return Err(StoredError::Fault(fault.write(), cause));
