@@ -13,6 +13,7 @@ use tracing_subscriber::layer::Context;
 use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::world::fault::{Kind, storm_start};
+use crate::world::network::lock;
 use crate::world::plan::Plan;
 use crate::world::plan::script::Feature;
 use crate::world::time::VirtualClock;
@@ -33,10 +34,7 @@ impl<S: Subscriber> Layer<S> for LoggedErrors {
         event.record(&mut |field: &Field, value: &dyn Debug| {
             fields.push(format!("{field}={value:?}"))
         });
-        LOGGED
-            .lock()
-            .expect("no holder panics")
-            .push((clock.now(), fields.join(" ")));
+        lock(&LOGGED).push((clock.now(), fields.join(" ")));
     }
 }
 
@@ -45,7 +43,7 @@ pub(crate) fn judge(oracle: &Oracle, plan: &Plan) {
     if storm_start(&plan.faults).is_some() {
         return;
     }
-    let logged = std::mem::take(&mut *LOGGED.lock().expect("no holder panics"));
+    let logged = std::mem::take(&mut *lock(&LOGGED));
     for (at, text) in logged {
         if !is_expected(&text, plan) {
             oracle.found(at, Clause::NoLoggedError, text);

@@ -7,9 +7,9 @@ use clap::{Parser, ValueEnum, value_parser};
 use trunk::{Transport, Word as _};
 
 use super::cuts::Share;
-use crate::Cut;
 use crate::world::plan::cut::known;
 use crate::world::plan::stored::Stored;
+use crate::{Cut, Plan};
 
 /// Runs Banyan clusters in virtual time. See docs/internals/simulation.md, and plans.md there for the first line of a run.
 #[derive(Clone, Debug, Parser)]
@@ -83,10 +83,10 @@ pub struct Arguments {
     /// The file into which the plan is written, or the folder for those of a sweep.
     #[arg(long)]
     pub save: Option<String>,
-    /// The only transport that `cuts` tries.
+    /// The only transport that `cuts` tries: udp or tcp.
     #[arg(long, value_parser = known(Transport::from_word))]
     pub transport: Option<Transport>,
-    /// K/N runs every Nth point of `cuts`, or stored plan, from the Kth on.
+    /// K/N runs every Nth point of `cuts`, or stored plan, from the Kth on. K is 1 to N.
     #[arg(long, default_value = "1/1", value_parser = known(Share::read))]
     pub share: Share,
     #[command(flatten, next_help_heading = "The world")]
@@ -144,6 +144,13 @@ impl Arguments {
         {
             warn_of_unplayed(&stored, self.plant.as_deref());
         }
+        if let Some(last) = cut.faults.iter().flatten().last() {
+            let mut whole = cut.clone();
+            whole.faults = None;
+            if *last >= Plan::of(self.seed.unwrap_or(0), &whole).faults.len() {
+                eprintln!("the world has no fault {last}; `plan` lists its faults, from 0");
+            }
+        }
         if cut.stored.is_some() && (cut.only.is_some() || cut.nodes.is_some()) {
             eprintln!("--only and --nodes are ignored with --plan; edit its file instead");
         }
@@ -177,6 +184,13 @@ fn warn_of_unplayed(stored: &Stored, planted: Option<&str>) {
     let plan = &stored.plan;
     if plan.faults.iter().any(|fault| fault.from > plan.calm) {
         eprintln!("faults after `calm` are cut off; set that key to a time after the last fault");
+    }
+    let callers = plan.callers.len();
+    if plan.calls.iter().any(|call| call.caller >= callers) {
+        eprintln!("a call of an unknown caller is not placed; `callers` has {callers}, from 0");
+    }
+    if plan.carrying_node > Some(plan.nodes) {
+        eprintln!("`carrying_node` is ignored; the nodes are 1 to `nodes`");
     }
 }
 
@@ -244,11 +258,8 @@ mod tests {
             ("--digest --trace x", true),
             ("--digest --svg x", true),
         ] {
-            assert_eq!(
-                parse(line).expect("valid options").needs_trace(),
-                is_needed,
-                "{line}"
-            );
+            let arguments = parse(line).expect("valid options");
+            assert_eq!(arguments.needs_trace(), is_needed, "{line}");
         }
     }
 }

@@ -11,6 +11,7 @@ use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::report::abort;
+use crate::world::network::lock;
 use crate::world::plan::stored::Stored;
 
 /// A bug and the worlds in which it must be caught.
@@ -214,12 +215,7 @@ fn search_all(
     };
     let (senders, receivers): (Vec<_>, Vec<_>) = plants.iter().map(|_| mpsc::channel()).unzip();
     let waiting = Mutex::new(plants.iter().zip(senders));
-    let next = || {
-        waiting
-            .lock()
-            .expect("no holder of this lock panics")
-            .next()
-    };
+    let next = || lock(&waiting).next();
     let work = || {
         while let Some((plant, sender)) = next() {
             for search in Search::of(plant, plans) {

@@ -5,7 +5,7 @@ mod phases;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use crate::parties::peers::{self, Peer, PeerState};
 use crate::parties::rtp::RtpNetwork;
 use crate::runner::injector::Injector;
 use crate::world::World;
-use crate::world::fault::Kind;
+use crate::world::fault::{Fault, Kind, Who, storm_start};
 use crate::world::members::Members;
 use crate::world::moments::Passed;
 use crate::world::network::lock;
@@ -113,18 +113,13 @@ impl Run {
 
     /// The same, with further options.
     pub(crate) fn with(plan: &Plan, options: &RunOptions) -> Run {
-        let panics = collect_panics();
+        let panic = catch_first_panic();
         let runtime = crate::world::time::paused_runtime()
             .on_thread_unpark(VirtualClock::note_jump)
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         let mut run = runtime.block_on(play(plan, options));
-        let first = panics
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .first()
-            .cloned();
-        if let Some(found) = first {
+        if let Some(found) = panic.get().cloned() {
             let at = Instant::ZERO + Duration::from_millis(run.figures.lasted_ms);
             run.violations.push(Violation {
                 step: run.figures.steps,
@@ -146,22 +141,20 @@ impl Run {
     }
 }
 
-/// Collects panic messages, since a panic ends a task or an actor silently.
-fn collect_panics() -> Arc<Mutex<Vec<String>>> {
-    let collected = Arc::new(Mutex::new(Vec::new()));
+/// Keeps the message of the first panic, since a panic ends a task or an actor silently.
+fn catch_first_panic() -> Arc<OnceLock<String>> {
+    let first = Arc::new(OnceLock::new());
     let before = std::panic::take_hook();
-    let kept = collected.clone();
+    let kept = first.clone();
     std::panic::set_hook(Box::new(move |panic| {
         let panic_text = panic.to_string();
         // openraft panics when a task of a killed process waits for its core, which is already dropped.
         if !panic_text.contains("RaftCore should have already quit") {
-            kept.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(panic_text);
+            kept.get_or_init(|| panic_text);
             before(panic);
         }
     }));
-    collected
+    first
 }
 
 fn oracle(plan: &Plan, world: &mut World, checks: Checks) -> Arc<Oracle> {
@@ -210,19 +203,10 @@ fn create_peers(plan: &Plan, world: &mut World) -> Vec<Peer> {
         None => world.rng(),
     };
     let callers = plan.callers.iter().enumerate().map(|(index, mix)| {
-        let calls = plan
-            .calls
-            .iter()
-            .filter(|call| call.caller == index)
-            .copied()
-            .collect();
-        (
-            plan::caller(index),
-            plan.variety.is_caller_over_tcp(index),
-            mix,
-            calls,
-            None,
-        )
+        let mut calls = plan.calls.clone();
+        calls.retain(|call| call.caller == index);
+        let tcp = plan.variety.is_caller_over_tcp(index);
+        (plan::caller(index), tcp, mix, calls, None)
     });
     let callees = plan.callees.iter().enumerate().map(|(index, mix)| {
         let tcp = plan.variety.is_callee_over_tcp(index) && plan.desk() != Some(index);
@@ -243,11 +227,7 @@ fn create_peers(plan: &Plan, world: &mut World) -> Vec<Peer> {
             peer::Transport::Udp
         };
         let sends_internal_headers = plan.variety.insides;
-        let account = if plan::is_caller(at.ip()) {
-            plan.account()
-        } else {
-            None
-        };
+        let account = plan.account().filter(|_| plan::is_caller(at.ip()));
         Peer {
             at,
             transport,
@@ -268,9 +248,7 @@ fn world(plan: &Plan, lines: bool) -> World {
     let guarded = if plan.guarded { plan.homes } else { 0 };
     let floats = (0..guarded).flat_map(|index| plan.deployment.bound(plan::home(index)));
     let mut world = World::with((plan.seed, plan.timing), lines, floats);
-    world
-        .effects
-        .expect_storm(crate::world::fault::storm_start(&plan.faults));
+    world.effects.expect_storm(storm_start(&plan.faults));
     world.threads = plan.threads;
     world.kernel_relay = plan.deployment.kernel_relay;
     world.wire.deploy(plan.deployment);
@@ -279,15 +257,11 @@ fn world(plan: &Plan, lines: bool) -> World {
 
 /// Starts the nodes, and applies the plan's resources.
 async fn found_cluster(plan: &Plan, world: &mut World) -> Members {
-    let drift = |id: u64| {
-        plan.faults
-            .iter()
-            .filter(move |fault| fault.who == crate::world::fault::Who::Node(id))
-    };
     let ppm = |id: u64| {
-        drift(id)
-            .find(|fault| fault.kind == Kind::ClockDrift)
-            .map_or(0, |fault| fault.amount)
+        let is_drift =
+            |fault: &&Fault| (fault.kind, fault.who) == (Kind::ClockDrift, Who::Node(id));
+        let drift = plan.faults.iter().find(is_drift);
+        drift.map_or(0, |fault| fault.amount)
     };
     let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
     let configs = (1..=plan.nodes)
@@ -371,9 +345,8 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
     let conversations = figures.conversations.iter().map(|played| played.number);
     figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
     figures.judged = JudgedCalls::count(&effects, calls.into_iter().chain(conversations));
-    let answered = |history: &&crate::parties::peers::CallHistory| {
-        history.callees.iter().any(|end| end.answered.is_some())
-    };
+    let answered =
+        |history: &&peers::CallHistory| history.callees.iter().any(|end| end.answered.is_some());
     figures.answered = histories.calls.values().filter(answered).count();
     let made = nodes
         .iter()

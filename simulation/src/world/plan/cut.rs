@@ -90,7 +90,7 @@ impl fmt::Display for Cut {
 pub(crate) fn known<T>(
     read: fn(&str) -> Option<T>,
 ) -> impl Fn(&str) -> Result<T, &'static str> + Clone {
-    move |text| read(text).ok_or("the option has no such value; see `banyan-sim --help`")
+    move |text| read(text).ok_or("`banyan-sim --help` says which values the option takes")
 }
 
 fn read_plan(name: &str) -> Result<(String, Box<Plan>), StoredError> {
