@@ -166,26 +166,16 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
                 "wss://listener.example.com/{}",
                 conversation.number(Party::Staff, 0)
             );
-            post_order(
-                conversation,
-                cx,
-                Order::Listen,
-                "stream",
-                &json!({ "action": "start", "url": url }),
-            );
+            let body = json!({ "action": "start", "url": url });
+            post_order(conversation, cx, Order::Listen, "stream", &body);
         }
         Feature::Pause if conversation.copies.is_empty() || conversation.orders.may_be_paused() => {
             return false;
         }
         Feature::Pause => {
             conversation.orders.pause = Pause::Unknown;
-            post_order(
-                conversation,
-                cx,
-                Order::Pause,
-                "recording",
-                &json!({ "action": "pause" }),
-            );
+            let body = json!({ "action": "pause" });
+            post_order(conversation, cx, Order::Pause, "recording", &body);
         }
         Feature::ApiHangUp => {
             conversation.orders.has_ended_call = true;
@@ -322,13 +312,8 @@ fn poll_pause(conversation: &mut Conversation, cx: &Context<'_>) {
                 || cx.conditions.had_fault(&[Kind::Delay], cx.now, cx.now);
             if !is_delayed {
                 conversation.orders.pause = Pause::Unknown;
-                post_order(
-                    conversation,
-                    cx,
-                    Order::Resume,
-                    "recording",
-                    &json!({ "action": "resume" }),
-                );
+                let body = json!({ "action": "resume" });
+                post_order(conversation, cx, Order::Resume, "recording", &body);
             }
         }
         _ => {}

@@ -200,7 +200,9 @@ pub(super) fn follow_transfer(
         return;
     };
     let Some(route) = &transfer.route else { return };
-    let is_released = |leg: usize| conversation.legs[leg].phone.is_released();
+    // An order to end the call releases the transferor too.
+    let is_ended = conversation.orders.has_ended_call;
+    let is_released = |leg: usize| conversation.legs[leg].phone.is_released() && !is_ended;
     let is_in_flow = transfer.transferor.is_some()
         && (route.stage().0 == Stage::Bot
             || matches!(received_tone, Some(Tone::Menu(_) | Tone::Music))
