@@ -233,6 +233,8 @@ gates! {
         separates_forks,
         /// Whether an admission records that a NAT changes the caller's ports.
         records_changed_ports,
+        /// Whether a call records the account whose credentials it has sent.
+        records_accounts,
         /// Whether a node hands new calls to other nodes, and their admissions name the home that carries them.
         spreads_calls,
         /// Whether `Change::Retry` can be proposed.
@@ -287,6 +289,7 @@ impl Version {
             bills_delivering_trunks: self.bills_delivering_trunks(),
             separates_forks: self.separates_forks(),
             records_changed_ports: self.records_changed_ports(),
+            records_accounts: self.records_accounts(),
             follows_members: self.follows_members(),
             matching: self.matching(),
         }

@@ -77,7 +77,7 @@ frozen! { Attempt = record::Attempt {
 
 frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8
-} + host }
+} + host, account }
 
 frozen! { DialogState = dialog::DialogState {
     role: Role, confirmed: bool, secure: bool, call_id: Text, local_tag: Text, remote_tag: Text, local: Text,

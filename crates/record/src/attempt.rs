@@ -104,6 +104,9 @@ pub struct Challenged {
     /// The host that sent it, if a name led there: only that host knows the nonce. Since version 16.
     #[serde(index = 8, skip_serializing_if = "Option::is_none")]
     pub host: Option<(Transport, SocketAddr)>,
+    /// The gateway's registered account that responds to it. The answer removes the target that names it. Since version 18.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
 }
 
 impl Challenged {

@@ -255,3 +255,31 @@ fn a_closed_connection_is_registered_again_when_a_probe_has_replaced_it() {
         assert_eq!(registers(), expected);
     }
 }
+
+#[test]
+fn a_call_through_the_second_account_keeps_its_credentials_after_a_takeover() {
+    let ladder = Ladder::new(1, CUSTOMER);
+    let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    ladder.add(
+        "[[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1']\nregister = true\nprobe.interval = '0s'\n\
+         account = [{ username = 'line-7', password = 'a long secret' }, { username = 'line-8', password = 'another secret' }]",
+    );
+    for _ in 0..2 {
+        let register = carrier.receives("REGISTER");
+        let is_second = register.last().header("To").contains("line-8");
+        register.responds(if is_second { 200 } else { 403 });
+    }
+    ladder.wait(Duration::from_secs(1));
+    let caller = pbx.calls(FAR);
+    let callee = carrier
+        .is_called()
+        .response(407)
+        .with("Proxy-Authenticate: Digest realm=\"carrier\", nonce=\"1\"")
+        .send()
+        .receives("INVITE")
+        .with("username=\"line-8\"")
+        .answers(caller);
+    ladder.take_over();
+    caller.sends("BYE").receives(200);
+    callee.receives("BYE").with("username=\"line-8\"");
+}

@@ -290,7 +290,13 @@ impl CallProfile {
         let Some(tried) = record.attempts.last() else {
             return;
         };
-        let account = AccountAt::first(&tried.party);
+        let mut account = AccountAt {
+            party: tried.party.clone(),
+            registered: challenge.account.clone(),
+        };
+        if planted("second-account-forgotten") {
+            account.registered = None;
+        }
         let state = &confirm.egress.dialog;
         let mut credentials = Vec::with_capacity(320);
         let used = Used {

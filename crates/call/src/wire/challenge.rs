@@ -27,13 +27,12 @@ impl AccountAt {
     }
 
     pub(crate) fn of(target: &Target) -> Self {
-        let registered = target
-            .registered
-            .as_ref()
-            .map(|registered| registered.user.clone());
+        // A trunk has one set of credentials, whichever of its accounts is called.
+        let is_gateway = matches!(target.party, Party::Gateway { .. });
+        let registered = target.registered.as_ref().filter(|_| is_gateway);
         Self {
             party: target.party.clone(),
-            registered,
+            registered: registered.map(|registered| registered.user.clone()),
         }
     }
 
@@ -201,6 +200,7 @@ pub(crate) fn read(line: &Credentials<'_>, by_proxy: bool) -> Option<Challenged>
         counts,
         answers: 1,
         host: None,
+        account: None,
     })
 }
 

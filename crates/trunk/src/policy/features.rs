@@ -49,6 +49,8 @@ pub struct Features {
     pub separates_forks: bool,
     /// An admission records that a NAT changes the caller's ports.
     pub records_changed_ports: bool,
+    /// A challenge names the account that responds to it.
+    pub records_accounts: bool,
     /// A call records the setbacks of members, the agents whose own call it is, and the time of a member's transfer.
     pub follows_members: bool,
     /// How the rate of a call is chosen.
@@ -80,6 +82,7 @@ impl Features {
         bills_delivering_trunks: true,
         separates_forks: true,
         records_changed_ports: true,
+        records_accounts: true,
         follows_members: true,
         matching: Matching::ByForm,
     };

@@ -239,9 +239,13 @@ impl Dialer {
     /// The challenge that the next INVITE to this target answers, if one may be answered.
     fn challenged(&self, profile: &CallProfile, response: &Message<'_>) -> Option<Challenged> {
         let (lines, by_proxy) = lines(response.status()?)?;
-        profile.account(&AccountAt::of(self.target()?))?;
+        let account = AccountAt::of(self.target()?);
+        profile.account(&account)?;
         let had = self.challenge.as_deref();
-        let challenge = topmost(response, lines, by_proxy, had.map(|had| had.realm.as_str()))?;
+        let mut challenge = topmost(response, lines, by_proxy, had.map(|had| had.realm.as_str()))?;
+        if profile.context().features().records_accounts {
+            challenge.account = account.registered;
+        }
         // A second challenge means a wrong password, unless the nonce was stale (RFC 7616 §3.3).
         let Some(had) = had else {
             return Some(challenge);
