@@ -163,7 +163,9 @@ impl<'a> Delivery<'a> {
             );
         }
         let hunt = self.hunt();
-        let queue = "queue = { music = 'music.wav', retry = '1s'";
+        // The announcement sounds like the music, so it changes nothing that a caller must hear.
+        let queue =
+            "queue = { music = 'music.wav', announce = 'music.wav', every = '6s', retry = '1s'";
         let last = if has(Feature::Overflow) {
             let agent = self.at_pbx(if has(Feature::Absent) {
                 Party::Absent

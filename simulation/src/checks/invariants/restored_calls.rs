@@ -18,14 +18,18 @@ use crate::checks::oracle::Oracle;
 use crate::world::fault::Fault;
 use crate::world::time::VirtualClock;
 
-/// How a field of a restored call may differ. A rule's texts are separated by `|`.
+/// How a field of a restored call may differ. A rule's texts are separated by `|`, and the parts of a text by `&`.
 #[derive(Clone, Copy)]
 enum Rule {
     Any,
+    /// The running call has `None`.
+    Unset,
     /// A counter may be higher.
     Higher,
     /// Any difference, while one of the two calls contains one of these texts.
     While(&'static str),
+    /// Any difference, unless the running call contains one.
+    Unless(&'static str),
     /// The elements of a list, and the lines of a message, that contain one of these texts are left out.
     Without(&'static str),
 }
@@ -35,39 +39,48 @@ enum Rule {
 const ALLOWED: &[(Rule, &str)] = &[
     // An open transaction is not committed. Its peer retransmits, or the successor begins it anew, as the cuts check.
     (Rule::Any, ".cx.outputs .cx.waiting .cached_responses .exchanges .queued .deferred .abandoned.invites .acceptance"),
-    (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .cancel .poll .withheld .has_response"),
-    (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .acknowledged .rehoming .fallback .is_offer_owed .query"),
-    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .notifiers.retries .former .internal_invite.state"),
+    (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .invite.cancel .invite.poll .withheld"),
+    (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .acknowledged .rehoming .is_offer_owed .transfers.query"),
+    (Rule::Any, ".has_response .dismissals.cancel .former.state .former.refer .former.refused .former.notifiers"),
+    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .notifiers.retries .internal_invite.state"),
     (Rule::Any, ".recorders.state .recorders.request .retry_acks .recorders.challenges .is_proceeding .subscription.status"),
     (Rule::While("state: Over"), ".notifiers"),
+    (Rule::While("state: Closing(|state: Closed("), ".former"),
     (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),
     (Rule::While("not-rehomed"), ".agreed.ingress.ours .agreed.egress.ours"),
     (Rule::While("acknowledged: true"), ".early"),
     (Rule::While(" invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
     // A successor finds its own way to each peer, checks that the peer is there, and repeats what may have been lost.
     (Rule::Any, ".connection .flow.local .flow.remote .caller.local .ingress.local .carried_in .binding .located .hops"),
-    (Rule::Any, ".tcp_for_size .next_hop_name .liveness .check .connection_checks .lost_acks .lingers_until .expires_at"),
-    (Rule::Any, ".ack_wanted_until .resumed .is_inherited .is_repeated .stale.first .digests .attached .told .recalled"),
-    (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait .deprioritized"),
+    (Rule::Any, ".tcp_for_size .next_hop_name .liveness .list.check .connection_checks .lost_acks .lingers_until"),
+    (Rule::Any, ".ack_wanted_until .resumed .is_inherited .is_repeated .stale.first .attached .told .recalled .deprioritized"),
+    (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait .dismissals.expires_at"),
+    (Rule::Any, ".list.fallback .ingress.fallback .egress.fallback"),
     (Rule::While("lost_attempt: Some|state: Held"), "call"),
-    (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Expiry|Provisional|Glare"), ".timers.set"),
+    (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Provisional|Glare"), ".timers.set"),
+    // Only the challenge to the answered INVITE is committed. Any other peer challenges a successor again.
+    (Rule::Unless("attempts: 2,&state: Answered&challenged: (0, 0)"), ".digests"),
     // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
     (Rule::Higher, ".cseq.next .reserved_to .version .cseq .uncommitted .transfers_before .attempts"),
     (Rule::Without("o=- |Date: |Identity: |Via: |Contact: "), ".bytes .ingress.ours .egress.ours .offers.sent .to_caller .to_callee"),
     (Rule::While("state: Due("), ".recorders.uncommitted"),
     (Rule::While("dialer: Some"), ".version .cseq.next .latches"),
+    // A caller whose INVITE expires cancels it (RFC 3261 §13.2.1). A ringing target delays a queue's announcements.
+    (Rule::Any, ".invitation.expires_at .wait.announce_at"),
     // It does not wait for a queue, a look-up or a cancelled callee. It obeys the resources as they are now.
     (Rule::Any, ".playback .played .round .review_at .retry_at .wait.queue .was_limited .is_silent .ivr.answered .missed"),
-    (Rule::While(r#"steps: []|queue-overflow|reason: "suspended"|is_cancelled: true|Some(Lookup"#), "call"),
+    (Rule::While(r#"steps: []&without_flow: None|queue-overflow|reason: "suspended"|is_cancelled: true|Some(Lookup"#), "call"),
     // The cluster fills these in when it applies a change. It pauses a recording before the call hears of that.
-    (Rule::Any, ".record.began .state.since .recorded.since .queue.since .note .slots .scopes .admit.ports .admit.invite"),
-    (Rule::Any, ".admit.key .application.admit .application.has_answered .application.ended"),
+    (Rule::Any, ".record.began .state.since .recorded.since .queue.since .state.note .recorded.note .slots .scopes"),
+    (Rule::Any, ".admit.ports .admit.invite .admit.key .application.admit .application.has_answered .application.ended"),
     (Rule::While("is_paused: true|numbered: 0, parties: []"), ".services"),
     // It notes that it transcodes when it opens the relay, and the running call with its next change.
     (Rule::Without("transcoded"), ".cx.events"),
     // Caches, and the numbers by which one owner finds its legs and its open requests.
-    (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
-    (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
+    (Rule::Any, ".invite.index .message.index .drawn .changes.retained .has_written .describes_audio .indication .is_costly .media.relay"),
+    (Rule::Any, ".list.id .former.leg .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
+    (Rule::While("added: None, retained: Some"), ".changes"),
+    (Rule::Unset, ".origin"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
     (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .retried"),
     (Rule::While("caller-retried"), ".dialer.invite"),
@@ -91,7 +104,7 @@ pub(crate) struct RestoredCalls {
 
 /// The comparison of one call.
 struct Comparison<'a> {
-    now_ns: u64,
+    now_ns: i128,
     /// By how much a deadline may differ.
     tolerance: Duration,
     calls: [&'a str; 2],
@@ -123,7 +136,7 @@ impl CallObserver for RestoredCalls {
         let [running, restored] = [call, &restored].map(|call| format!("{call:?}"));
         let at = self.clock.now();
         let mut comparison = Comparison {
-            now_ns: now.as_nanos(),
+            now_ns: now.as_nanos().into(),
             tolerance: self.tolerance(at),
             calls: [&running, &restored],
             differences: Vec::new(),
@@ -150,8 +163,8 @@ impl Comparison<'_> {
             let differs = !self.is_allowed(path, values);
             if differs && is_leaf {
                 let [running, restored] = values.map(shortened);
-                self.differences
-                    .push(format!("{path} is {running}, but restored {restored}"));
+                let found = format!("{path} is {running}, but restored {restored}");
+                self.differences.push(found);
             }
             differs
         });
@@ -160,9 +173,12 @@ impl Comparison<'_> {
     fn is_allowed(&mut self, path: &str, values: [&str; 2]) -> bool {
         if let [Some(running), Some(restored)] = values.map(instant) {
             // A successor leaves time for an answer that its predecessor has lost.
-            let is_near = running.max(restored) <= i128::from(self.now_ns) + ANSWER_REPEATED_NS;
+            let is_near = running.max(restored) <= self.now_ns + ANSWER_REPEATED_NS;
+            // And for a peer's refresh of its session.
+            let is_spared = running < restored && restored == self.now_ns + TRANSACTION_TIMEOUT_NS;
             if running.abs_diff(restored) <= self.tolerance.as_nanos()
                 || is_near && (path.ends_with("_at") || path.ends_with("_until"))
+                || is_spared && path.contains(".dialog.timers")
             {
                 return true;
             }
@@ -176,10 +192,12 @@ impl Comparison<'_> {
         let mut rules = ALLOWED.iter().filter(|(_, fields)| is_named(fields));
         rules.any(|(rule, _)| match *rule {
             Rule::Any => true,
+            Rule::Unset => values[0] == "None",
             Rule::Higher => {
                 matches!(values.map(str::parse::<u64>), [Ok(running), Ok(restored)] if running < restored)
             }
             Rule::While(texts) => self.calls.iter().any(|call| contains(call, texts)),
+            Rule::Unless(texts) => !contains(self.calls[0], texts),
             Rule::Without(texts) => {
                 let [running, restored] = values.map(|value| without(value, texts));
                 self.compare(format!("{path}*"), [&running, &restored]);
@@ -190,7 +208,8 @@ impl Comparison<'_> {
 }
 
 fn contains(value: &str, texts: &str) -> bool {
-    texts.split('|').any(|text| value.contains(text))
+    let has = |text: &str| text.split('&').all(|part| value.contains(part));
+    texts.split('|').any(has)
 }
 
 /// A list or a message without the elements or lines that contain one of the texts.
@@ -208,10 +227,8 @@ fn without(value: &str, texts: &str) -> String {
 
 /// The nanoseconds of an `Instant`, or of the start of a duration that had elapsed at one.
 fn instant(value: &str) -> Option<i128> {
-    let (at, rest) = value
-        .trim_start_matches('(')
-        .strip_prefix("Instant(")?
-        .split_once(')')?;
+    let inner = value.trim_start_matches('(').strip_prefix("Instant(")?;
+    let (at, rest) = inner.split_once(')')?;
     let elapsed = rest.trim_matches([',', ' ', ')']);
     let (number, unit) = elapsed.split_at(elapsed.find(char::is_alphabetic).unwrap_or(0));
     let elapsed_ns = match unit {
@@ -249,3 +266,4 @@ const COMMIT: Duration = Duration::from_millis(400);
 const RECOVERY: Duration = Duration::from_secs(1);
 /// T2 and T1.
 const ANSWER_REPEATED_NS: i128 = 4_500_000_000;
+const TRANSACTION_TIMEOUT_NS: i128 = 32_000_000_000;

@@ -85,6 +85,29 @@ fn a_prompt_after_a_target_that_rings_through_a_takeover_is_played_whole() {
     caller.received_audio().has(FIRST_HERTZ, 1_900);
 }
 
+#[test]
+fn a_queues_announcement_is_due_at_the_same_time_after_a_takeover() {
+    let ladder = cluster("limits.concurrent = 1");
+    ladder.services().put_prompt("hold.wav", prompt(5, 0));
+    ladder.services().put_prompt("wait.wav", prompt(0, 1));
+    let sounds = "music = 'hold.wav', announce = 'wait.wav', every = '12s'";
+    ladder.add(&format!(
+        "flow = [{{ name = 'line', steps = [{{ queue = {{ targets = ['{AGENT}'], {sounds} }} }}] }}]"
+    ));
+    deliver_to(&ladder, &["flow:line"]);
+    let [carrier, desk] = peers(&ladder);
+    let joins = || carrier.calls(NUMBER).receives(200).sends("ACK");
+    joins();
+    desk.is_called().responds(200).receives("ACK");
+    let waiting = joins();
+    ladder.wait(seconds(6));
+    ladder.take_over();
+    waiting.packets();
+    // An interval that began with the takeover would end at 18 s.
+    ladder.wait(seconds(5));
+    waiting.received_audio().has(SECOND_HERTZ, 900);
+}
+
 /// One agent and two more callers: the second is served next, and the third overflows.
 #[test]
 fn a_queue_serves_in_order_and_overflows_although_its_trunk_is_full() {
