@@ -276,10 +276,8 @@ impl Phone {
                 self.ended = Some((now, Ending::Left));
             }
         }
-        if self
-            .requested
-            .is_some_and(|since| now.since(since) > FINAL_RESPONSE_MAX)
-        {
+        if self.requested.map(|since| now.since(since)) > Some(FINAL_RESPONSE_MAX) {
+            self.timed_out.get_or_insert(now);
             self.end(now, agent, Ending::TimedOut("final response"));
         }
         match self.refresh_at.take_if(|at| now >= *at) {

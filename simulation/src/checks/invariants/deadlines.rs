@@ -7,7 +7,7 @@ use machine::Instant;
 use super::legs::{Leg, Legs};
 use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
-use crate::world::fault::Effects;
+use crate::world::fault::{Effects, Fault, Kind};
 use crate::world::plan::accounts::is_for_desk;
 use crate::world::plan::{Plan, is_callee};
 
@@ -27,10 +27,10 @@ pub fn judge(oracle: &Oracle, now: Instant, legs: &Legs, effects: &Effects, plan
             let after = |since: Option<Instant>, seconds: Option<u32>| {
                 Some(since? + Duration::from_secs(seconds?.into()))
             };
-            let ring = after(leg.rang, plan.limits.ring_s).map(|due| ring_deadline(due, effects));
-            deadlines.extend(
-                ring.map(|due| ("timers.ring", due, leg.answered.unwrap_or(ended).min(ended))),
-            );
+            let ring = after(leg.rang, plan.limits.ring_s);
+            let ring = ring.map(|due| ring_deadline(due, effects, plan));
+            let rang_until = leg.answered.unwrap_or(ended).min(ended);
+            deadlines.extend(ring.map(|due| ("timers.ring", due, rang_until)));
             let duration = after(leg.acked, plan.limits.max_duration_s);
             deadlines.extend(duration.map(|due| ("max_duration", due, ended)));
         }
@@ -46,13 +46,15 @@ pub fn judge(oracle: &Oracle, now: Instant, legs: &Legs, effects: &Effects, plan
 }
 
 /// A successor leaves time for the retransmission of an answer that was lost with its predecessor.
-fn ring_deadline(due: Instant, effects: &Effects) -> Instant {
-    let is_inherited = effects.was_node_lost_near(due - ANSWER_REPEATED_WITHIN / 2);
-    if is_inherited {
-        due + ANSWER_REPEATED_WITHIN
-    } else {
-        due
+fn ring_deadline(due: Instant, effects: &Effects, plan: &Plan) -> Instant {
+    // A node whose disk is full hands its homes over only when it can write again.
+    let follows = |at: Instant| (at..at + ANSWER_REPEATED_WITHIN + TOLERANCE).contains(&due);
+    let has_moved = |fault: &Fault| fault.kind == Kind::DiskFull && follows(fault.until);
+    let is_moved = plan.faults.iter().any(has_moved);
+    if is_moved || effects.was_node_lost_near(due - ANSWER_REPEATED_WITHIN / 2) {
+        return due + ANSWER_REPEATED_WITHIN;
     }
+    due
 }
 
 fn is_late(leg: &Leg, due: Instant, fired: Instant, effects: &Effects) -> bool {

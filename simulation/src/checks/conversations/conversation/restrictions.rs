@@ -47,6 +47,8 @@ pub(super) enum Restriction {
     HangUp,
     /// The PBX of a deleted trunk sends an INVITE, which gets no response (I-36).
     UnknownSource,
+    /// A node whose disk is full begins no call to a transfer's target.
+    FullDisk,
 }
 
 /// The failure of a route or a transfer, as its parties observe it.
@@ -113,7 +115,7 @@ impl Restriction {
             Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
             Restriction::Pause => &[(&[403, 409], "pause or resume")],
             Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
-            Restriction::UnknownSource => &[],
+            Restriction::UnknownSource | Restriction::FullDisk => &[],
         };
         refusals.iter().any(|(statuses, rule)| {
             statuses.contains(&status) && reason.is_none_or(|reason| reason.contains(rule))

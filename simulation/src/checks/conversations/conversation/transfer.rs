@@ -17,7 +17,7 @@ use crate::checks::conversations::oracle::Endpoint;
 use crate::checks::conversations::resources::Delivery;
 use crate::parties::tone::Tone;
 use crate::parties::{Change, Event};
-use crate::world::fault::Exception;
+use crate::world::fault::{Exception, Kind};
 use crate::world::plan::numbers::Party;
 use crate::world::plan::script::{Feature, Step};
 use crate::world::plan::{DOMAIN, Device};
@@ -493,6 +493,10 @@ fn transfer_restrictions(
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
     add_earlier_failures(&mut restrictions, route);
+    let began = transfer.began;
+    if cx.conditions.had_fault(&[Kind::DiskFull], began, began) {
+        restrictions.insert(Restriction::FullDisk);
+    }
     // A fault may delay either of the consultation's BYEs.
     let is_released = conversation.legs.iter().enumerate().any(|(index, leg)| {
         (transfer.consultation == Some(index) || leg.role == Role::Staff(route.index))
