@@ -131,6 +131,40 @@ fn a_placed_call_holds_one_channel_whichever_party_is_the_trunks_own() {
 }
 
 #[test]
+fn a_placed_call_that_has_the_only_channel_or_paid_leg_waits_in_its_queue_until_max_wait() {
+    let outside = format!("number:{OTHER}");
+    for (limit, from, agent) in [
+        ("concurrent", "sip:desk@192.0.2.1", "sip:agent@192.0.2.1"),
+        ("paid_legs", NUMBER, &outside),
+    ] {
+        let ladder = cluster(1);
+        let queue = format!("queue = {{ targets = ['{agent}'], max_wait = '10s' }}");
+        ladder.add(&format!(
+            "flow = [{{ name = 'line', steps = [{{ {queue} }}, {{ hangup = {{}} }}] }}]"
+        ));
+        ladder.set(
+            "trunk pbx",
+            &format!("limits.{limit} = 1\ndefault_caller_id = '+14155551234'"),
+        );
+        let [pbx, carrier, _] = parties(&ladder);
+        let wanted = json!({ "trunk": "pbx", "from": from, "to": "flow:line" });
+        ladder
+            .api()
+            .with_key("one")
+            .request("POST", "/v1/calls", &wanted.to_string());
+        let first = if from == NUMBER { carrier } else { pbx };
+        let customer = first.is_called().responds(200).receives("ACK");
+        pbx.is_not_called();
+        carrier.is_not_called();
+        let queues = ladder.api().get("/v1/queues");
+        assert_eq!(queues[0]["waiting"], 1, "{limit}: {queues}");
+        customer.receives_nothing(7).receives("BYE").responds(200);
+        ladder.wait(Duration::from_secs(1));
+        assert_eq!(ladder.channels("pbx"), 0, "{limit}");
+    }
+}
+
+#[test]
 fn a_placed_call_keeps_its_channel_when_its_own_pbx_fails_over() {
     let ladder = cluster(1);
     let delivery =
