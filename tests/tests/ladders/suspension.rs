@@ -71,17 +71,20 @@ fn a_call_is_ended_by_the_node_that_takes_it_over() {
 /// The carrier has not responded, so the successor can't know whether the INVITE has left.
 #[test]
 fn a_successor_does_not_dial_for_a_call_that_a_suspension_ends() {
-    let ladder = with_number(2);
-    let [pbx, carrier] = peers(&ladder);
-    let caller = pbx.calls(NUMBER);
-    ladder.lose_datagrams_of("198.51.100.1", Duration::from_millis(60));
-    // The node dies before its next maintenance tick, which would end the call.
-    ladder.set("trunk pbx", "suspended = true\nhang_up = true");
-    ladder.kill(ladder.holder());
-    caller.within(5).receives(503).with("suspended");
-    carrier.receives("CANCEL").responds(481);
-    carrier.is_not_called();
-    ladder.all_is_over_and_recorded(1);
+    // With some delays the node dies before its next maintenance tick, which would end the call.
+    for delay_ms in [0, 80, 160] {
+        let ladder = with_number(2);
+        let [pbx, carrier] = peers(&ladder);
+        ladder.wait(Duration::from_millis(delay_ms));
+        let caller = pbx.calls(NUMBER);
+        ladder.lose_datagrams_of("198.51.100.1", Duration::from_millis(60));
+        ladder.set("trunk pbx", "suspended = true\nhang_up = true");
+        ladder.kill(ladder.holder());
+        caller.within(5).receives(503).with("suspended");
+        carrier.receives("CANCEL").responds(481);
+        carrier.is_not_called();
+        ladder.all_is_over_and_recorded(1);
+    }
 }
 
 fn block(ladder: &Ladder, tenant: Option<&str>, kind: ListKind, entry: &str) {

@@ -87,18 +87,22 @@ fn a_recording_on_a_survivor_has_no_gap_when_the_leader_dies() {
         let ladder = cluster(*seed);
         leader_of(&ladder) != ladder.holder()
     };
-    let seed = (1..20).find(is_survivor).unwrap();
-    for packets in 20..40 {
-        let ladder = cluster(seed);
-        ladder.set("trunk pbx", "recording.file = 'wav'");
-        let [pbx, carrier] = peers(&ladder);
-        let a = pbx.calls(NUMBER);
-        let b = carrier.answers(a);
-        a.sends_audio(vec![vec![0x20; 160]; packets]);
-        ladder.kill(leader_of(&ladder));
-        a.sends_audio(vec![vec![0x20; 160]; 100]);
-        a.hangs_up_on(b);
-        assert_eq!(ladder.record()["events"], serde_json::json!(["recorded"]));
+    let seeds: Vec<u64> = (1..20).filter(is_survivor).collect();
+    assert!(!seeds.is_empty());
+    // A part has 20 packets, and only some elections are long enough.
+    for seed in seeds {
+        for packets in (20..40).step_by(4) {
+            let ladder = cluster(seed);
+            ladder.set("trunk pbx", "recording.file = 'wav'");
+            let [pbx, carrier] = peers(&ladder);
+            let a = pbx.calls(NUMBER);
+            let b = carrier.answers(a);
+            a.sends_audio(vec![vec![0x20; 160]; packets]);
+            ladder.kill(leader_of(&ladder));
+            a.sends_audio(vec![vec![0x20; 160]; 100]);
+            a.hangs_up_on(b);
+            assert_eq!(ladder.record()["events"], serde_json::json!(["recorded"]));
+        }
     }
 }
 
