@@ -60,7 +60,8 @@ pub static PLANTS: &[Plant] = &[
         "I-7",
     ),
     plant("order-of-hashes", "homes of a dead node are given away in the order of a random hash", "I-31"),
-    plant("time-turned-back", "the cluster's time follows a new leader's clock back", "I-5"),
+    plant("time-turned-back", "the cluster's time follows a new leader's clock back", "I-5")
+        .by_test("a_new_leaders_old_stamp_does_not_set_the_time_before_that_of_the_state"),
     plant("sequence-unchecked", "a batch is applied as often as it comes", "OpenSIPS/opensips#2863"),
     plant(
         "batch-abandoned",
