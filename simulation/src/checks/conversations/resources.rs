@@ -163,7 +163,7 @@ impl<'a> Delivery<'a> {
             );
         }
         let hunt = self.hunt();
-        // The announcement sounds like the music, so it changes nothing that a caller must hear.
+        // The announcement is the same file as the music, so the checks of audio expect one tone.
         let queue =
             "queue = { music = 'music.wav', announce = 'music.wav', every = '6s', retry = '1s'";
         let last = if has(Feature::Overflow) {

@@ -18,7 +18,7 @@ use crate::checks::oracle::Oracle;
 use crate::world::fault::Fault;
 use crate::world::time::VirtualClock;
 
-/// How a field of a restored call may differ. A rule's texts are separated by `|`, and the parts of a text by `&`.
+/// The allowed difference in a field of a restored call. A rule's texts are separated by `|`, and the parts of a text by `&`.
 #[derive(Clone, Copy)]
 enum Rule {
     Any,
