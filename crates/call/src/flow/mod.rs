@@ -6,4 +6,5 @@ pub(crate) mod ivr;
 pub(crate) mod orders;
 pub(crate) mod portability;
 mod queue;
+mod resume;
 mod session;
