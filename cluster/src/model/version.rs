@@ -243,6 +243,8 @@ gates! {
         records_call_takeovers,
         /// Whether a call is refused if its trunk was deleted before its admission.
         refuses_deleted_trunks,
+        /// Whether a call keeps a deleted trunk that records it without having a leg.
+        keeps_recording_trunks,
         /// Whether groups learn from their calls: the setbacks of PBXs, and the misses, own calls and days of agents.
         follows_members,
         /// Whether the activation of a stage checks what differs from the resources, and not what its rows have touched.

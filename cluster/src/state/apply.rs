@@ -645,8 +645,14 @@ impl State {
                     .follow(&self.calls, before, &self.resources, version);
             }
             if self.version().keeps_deleted_parties() {
-                self.deleted_parties
-                    .follow(&self.calls, &self.closing, before, &self.resources);
+                let version = self.version();
+                self.deleted_parties.follow(
+                    &self.calls,
+                    &self.closing,
+                    before,
+                    &self.resources,
+                    version,
+                );
             }
             self.slots.follow(before, &self.resources);
             self.calls.queues_mut().follow(before, &self.resources);

@@ -6,6 +6,7 @@ use trunk::{Party, PartyResource, Resources, Scope, changed_keys};
 
 use super::calls::Calls;
 use super::{ClosingCalls, LiveCall};
+use crate::model::version::Version;
 
 /// The deleted parties of each call that has any.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +25,7 @@ impl DeletedParties {
         closing: &ClosingCalls,
         before: &Resources,
         after: &Resources,
+        version: Version,
     ) {
         // One change either deletes resources or puts them.
         if after.trunks.len() >= before.trunks.len()
@@ -31,7 +33,7 @@ impl DeletedParties {
         {
             return;
         }
-        self.keep(calls, closing, before, after);
+        self.keep(calls, closing, before, after, version);
     }
 
     /// Keeps the parties of live calls that a change has deleted or given to another tenant.
@@ -41,6 +43,7 @@ impl DeletedParties {
         closing: &ClosingCalls,
         before: &Resources,
         after: &Resources,
+        version: Version,
     ) {
         let trunks = changed_keys(&before.trunks, &after.trunks)
             .cloned()
@@ -50,7 +53,10 @@ impl DeletedParties {
             .map(Scope::Gateway);
         let ended = closing.iter().map(|row| LiveCall::Full(&row.record));
         for call in ended.chain(calls.of_parties(trunks.chain(gateways))) {
-            let owners = recorders_owners(call);
+            let mut owners = recorders_owners(call);
+            if version.keeps_recording_trunks() {
+                owners.extend(recording_trunks(call, before));
+            }
             for party in parties(call).chain(&owners) {
                 let Some(resource) = PartyResource::find(before, party) else {
                     continue;
@@ -120,6 +126,27 @@ fn recorders_owners(call: LiveCall<'_>) -> Vec<Party> {
                 name: leg.party.clone(),
             };
             [trunk, gateway]
+        })
+        .collect()
+}
+
+/// The trunks with a recording that have placed, forwarded or delivered the call. They may have no leg in it.
+fn recording_trunks(call: LiveCall<'_>, resources: &Resources) -> Vec<Party> {
+    let LiveCall::Full(record) = call else {
+        return Vec::new();
+    };
+    let mut names = Vec::from_iter(record.admit.party.trunk());
+    if let Some(attempt) = record.attempts.last() {
+        names.extend(attempt.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
+        names.extend(&attempt.delivered_by);
+    }
+    names
+        .into_iter()
+        .filter_map(|name| resources.trunks.get(name))
+        .filter(|trunk| trunk.recording.is_on())
+        .map(|trunk| Party::Trunk {
+            name: trunk.name.clone(),
+            account: None,
         })
         .collect()
 }

@@ -37,9 +37,14 @@ impl Succession<'_> {
         self.state
             .former_owners
             .follow(&live, &self.state.closing, before, &after);
-        self.state
-            .deleted_parties
-            .keep(&self.state.calls, &self.state.closing, before, &after);
+        let version = self.state.version();
+        self.state.deleted_parties.keep(
+            &self.state.calls,
+            &self.state.closing,
+            before,
+            &after,
+            version,
+        );
         for old in trunks {
             // A trunk that gets its first tenant stays with the same customer.
             let Some(tenant) = &old.tenant else { continue };

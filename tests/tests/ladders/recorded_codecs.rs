@@ -199,6 +199,29 @@ fn a_call_that_only_passes_through_a_trunk_with_a_required_file_is_recorded() {
 }
 
 #[test]
+fn a_forwarded_call_is_recorded_although_its_trunk_is_deleted_while_it_rings() {
+    for is_taken_over in [false, true] {
+        let ladder = cluster(REQUIRED);
+        ladder.add("number = [{ e164 = '+31201110001', trunk = 'pbx', delivery = ['number:+31612345678'] }]");
+        ladder.set("gateway carrier", "networks = ['198.51.100.1']");
+        let [_, carrier] = peers(&ladder);
+        let caller = carrier.calls("+31201110001");
+        let callee = carrier.is_called().responds(180);
+        caller.receives(180);
+        for path in ["/v1/numbers/%2B31201110001", "/v1/trunks/pbx"] {
+            assert_eq!(ladder.api().request("DELETE", path, "").status, 200);
+        }
+        if is_taken_over {
+            ladder.take_over();
+        }
+        callee.responds(200).within(5).receives("ACK");
+        caller.within(5).receives(200).sends("ACK");
+        callee.receives_nothing(1).hangs_up_on(caller);
+        assert_recording_events(&ladder, &["recorded"]);
+    }
+}
+
+#[test]
 fn a_takeover_ends_no_call_that_was_answered_with_g729() {
     let ladder = cluster("");
     let [pbx, carrier] = peers(&ladder);

@@ -202,7 +202,7 @@ fn is_committing(cx: &CallContext) -> bool {
 /// The tenant that owns a party's recordings.
 pub(crate) fn tenant_of(cx: &CallContext, party: &Party) -> Option<Name> {
     match party {
-        Party::Trunk { name, .. } => cx.trunk(name)?.tenant.clone(),
+        Party::Trunk { name, .. } => cx.recording_trunk(name)?.tenant.clone(),
         Party::Gateway { name } => cx.gateway(name)?.tenant.clone(),
     }
 }

@@ -248,6 +248,8 @@ pub static PLANTS: &[Plant] = &[
     .within("--manner port"),
     plant("second-account-forgotten", "a successor sends the credentials of a gateway's first account", "I-98")
         .by_test("a_call_through_the_second_account_keeps_its_credentials_after_a_takeover"),
+    plant("deleted-trunk-stops-recording", "a forwarded call is not recorded if its trunk is deleted while it rings", "I-68")
+        .by_test("a_forwarded_call_is_recorded_although_its_trunk_is_deleted_while_it_rings"),
     plant("nonce-count-stands", "each request counts as the first use of its nonce", "RFC 7616 section 3.4")
         .within("--manner challenge"),
     plant("prack-unheard", "a reliable 183 goes on being repeated after its PRACK", "RFC 3262 section 3"),

@@ -82,7 +82,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::While("added: None, retained: Some"), ".changes"),
     (Rule::Unset, ".origin"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
-    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .retried"),
+    (Rule::Any, ".abandoned.past .profile.passed .is_swapped_for_own .session_offered .retried"),
     (Rule::While("caller-retried"), ".dialer.invite"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),

@@ -2,6 +2,7 @@
 
 mod flows;
 pub(crate) mod leg_party;
+mod obliged;
 pub(crate) mod policy;
 mod sources;
 
@@ -49,8 +50,7 @@ pub(crate) struct CallProfile {
     transfers_before: u8,
     /// Whether the callee is a carrier to which a trunk has forwarded the call.
     is_forwarded_outside: bool,
-    /// The trunks that forward the call to its callee, and that require a recording.
-    recording_forwarders: Box<[trunk::Name]>,
+    passed: obliged::Passed,
     /// The trunk that delivers the call to its callee, if that is a member.
     delivered_by: Option<Name>,
     /// The queue whose targets are being called.
@@ -102,7 +102,7 @@ impl CallProfile {
             digests: Vec::new(),
             transfers_before: 0,
             is_forwarded_outside: false,
-            recording_forwarders: Box::default(),
+            passed: obliged::Passed::default(),
             delivered_by: None,
             queue: None,
             is_chosen: false,
@@ -145,9 +145,6 @@ impl CallProfile {
                 profile.replace_leg(side, added.clone());
             }
         }
-        if let Some(target) = record.target() {
-            profile.note_forwarders(target);
-        }
         if let Phase::Answered { confirm, .. } = &record.phase {
             profile.note_changed_ports(Side::Ingress, confirm.ingress.flow.remote);
             profile.note_changed_ports(Side::Egress, confirm.egress.flow.remote);
@@ -155,6 +152,7 @@ impl CallProfile {
         profile.uses_former_source = sources::is_at_former_source(record);
         profile.retain_deleted_parties();
         profile.hide_handed_over_trunks();
+        profile.restore_obliged(record.target());
         profile.restore_credentials(record);
         profile
     }
@@ -209,11 +207,13 @@ impl CallProfile {
                 self.legs.of_mut(side).retain(resource);
             }
         }
-        self.context = Arc::new(Context {
-            resources,
-            ..Context::clone(&self.context)
+        self.keeping_obliged(|profile| {
+            profile.context = Arc::new(Context {
+                resources,
+                ..Context::clone(&profile.context)
+            });
+            profile.hide_handed_over_trunks();
         });
-        self.hide_handed_over_trunks();
     }
 
     /// Whether one of its trunks has passed to another tenant. A late admission or attempt shows that only once it is applied,
@@ -258,21 +258,24 @@ impl CallProfile {
             .filter_map(|side| self.retained(side));
         match retained.find(|resource| resource.is_of(party)) {
             Some(resource) => Some(resource.settings()),
-            None => settings(self.resources(), party),
+            None => settings(self.resources(), party)
+                .or_else(|| Some(&self.former_trunk(party.trunk()?)?.settings)),
         }
     }
 
     /// A trunk, as its leg has it or else as it is now.
     pub fn trunk(&self, name: &Name) -> Option<&Trunk> {
+        self.shared_trunk(name).map(Arc::as_ref)
+    }
+
+    fn shared_trunk(&self, name: &Name) -> Option<&Arc<Trunk>> {
         let retained = Side::BOTH
             .into_iter()
             .find_map(|side| match self.retained(side)? {
                 PartyResource::Trunk(trunk) if trunk.name == *name => Some(trunk),
                 _ => None,
             });
-        retained
-            .or_else(|| self.resources().trunks.get(name))
-            .map(Arc::as_ref)
+        retained.or_else(|| self.resources().trunks.get(name))
     }
 
     /// A gateway, as its leg has it or else as it is now.
@@ -347,48 +350,6 @@ impl CallProfile {
         self.note_forwarders(target);
         self.delivered_by.clone_from(&target.delivered_by);
         self.uses_former_source = target.from_former_source.is_some();
-    }
-
-    fn note_forwarders(&mut self, target: &Target) {
-        self.recording_forwarders = target
-            .recording_forwarders(self.resources())
-            .cloned()
-            .collect();
-    }
-
-    /// The trunk that delivers the call to a member. It records the call as if the member were its own PBX.
-    pub fn delivering_trunk(&self) -> Option<&Trunk> {
-        // The API calls its members for a placed call, or for a transferred one that has its recordings already.
-        if self.is_chosen {
-            return None;
-        }
-        self.trunk(self.delivered_by.as_ref()?)
-    }
-
-    /// The trunks that record the call even if neither leg is theirs. One is the [delivering](Self::delivering_trunk)
-    /// trunk. With `recording.required`, others are that of the called number, those that forward the call, and the one
-    /// for which the API has placed it.
-    pub fn obliged_to_record(&self) -> impl Iterator<Item = &trunk::Trunk> {
-        let resources = self.resources();
-        let called = if self.is_chosen {
-            None
-        } else {
-            resources.number(self.number(Side::Egress))
-        };
-        let placing = if self.is_placed() {
-            self.caller().trunk()
-        } else {
-            None
-        };
-        let names = called
-            .and_then(|number| number.trunk.as_ref())
-            .into_iter()
-            .chain(placing)
-            .chain(&self.recording_forwarders);
-        names
-            .filter_map(|name| self.trunk(name))
-            .filter(|trunk| trunk.recording.is_required())
-            .chain(self.delivering_trunk())
     }
 
     /// The next attempts are those of this queue, or of none.
@@ -509,6 +470,7 @@ impl CallProfile {
         self.admitted_tenant.clone_from(&admit.plan.tenant);
         self.is_chosen =
             admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
+        self.note_called_trunk(admit);
         self.is_emergency = admit.emergency;
         self.is_placed = admit.key.is_placed();
         self.placed_by = admit.placed_by;

@@ -97,7 +97,7 @@ fn credentials(profile: &CallProfile, leg: &RecorderLeg, request: &[u8]) -> Opti
 /// The account for a recorder. Its owner may have left the call by a transfer, and have been deleted since.
 fn account(profile: &CallProfile, leg: &RecorderLeg) -> Option<(Account, AccountAt)> {
     match owner(profile, leg) {
-        Some(Party::Trunk { name, .. }) => of_trunk(profile.trunk(&name)?, leg),
+        Some(Party::Trunk { name, .. }) => of_trunk(profile.recording_trunk(&name)?, leg),
         Some(Party::Gateway { name }) => of_gateway(profile.gateway(&name)?, leg),
         None => {
             let deleted = profile.context().calls.deleted_parties(profile.id());
