@@ -68,7 +68,7 @@ fn a_long_load_leaks_no_resources() {
     };
     let trio = Trio::start(&setup, office);
     let (rate, seconds) = length((200, 120), (100, 1_800));
-    let load = |seconds: u32| {
+    let load = |rate: u32, seconds: u32| {
         let figures = Load::start(trio.home(1), trio.pbx(), (rate * seconds, rate), 1.0).figures();
         assert_eq!(
             (
@@ -78,6 +78,11 @@ fn a_long_load_leaks_no_resources() {
             (Some(u64::from(rate * seconds)), Some(0)),
             "{figures}"
         );
+    };
+    // A home watches ports for the rate of its last calls, so each load ends slowly.
+    let load = |seconds: u32| {
+        load(rate, seconds);
+        load(SLOW_RATE, SLOW);
     };
     load(WARM);
     let nodes = || trio.running().map(Taken::by);
@@ -104,12 +109,15 @@ fn a_long_load_leaks_no_resources() {
             "{before:?} {after:?}"
         );
     }
-    let placed = (rate * (WARM + seconds)) as usize;
+    let placed = (rate * (WARM + seconds) + 2 * SLOW_RATE * SLOW) as usize;
     assert_eq!(trio.node(1).cdrs().len(), placed);
     trio.assert_no_panic();
 }
 
 /// In seconds: longer than the 32 s for which a call that has ended is remembered.
 const WARM: u32 = 60;
+/// Calls per second, and seconds. That makes the watch of a home replace its sockets at least once.
+const SLOW_RATE: u32 = 5;
+const SLOW: u32 = 8;
 /// The watch of a home replaces its sockets only after calls have taken 32 pairs.
 const UNREPLACED_MAX: usize = 64;
