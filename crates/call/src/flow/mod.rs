@@ -6,5 +6,4 @@ pub(crate) mod ivr;
 pub(crate) mod orders;
 pub(crate) mod portability;
 mod queue;
-mod resume;
 mod session;
